@@ -87,11 +87,11 @@ fn create(cluster: &Cluster, place: &Path) -> Program {
 }
 
 /// The state in a backup, opened with nothing but the keyfile.
-fn state_in(backup: &Path, keyfile: &Path, spool: &Path) -> Result<State> {
+fn state_in(backup: &Path, keyfile: &Path) -> Result<State> {
     let backup = BackupReader::begin(BufReader::new(File::open(backup)?))?;
     let keyfile = Keyfile::open(keyfile)?;
     let barrier = Arc::new(backup.header().keyring.unseal(&[&keyfile as &dyn RootKeyProvider])?.barrier);
-    Ok(backup.receive(&barrier, spool)?.state)
+    Ok(backup.receive(&barrier)?.state)
 }
 
 /// The files in a directory with that end of their names.
@@ -133,7 +133,7 @@ async fn cut_off(cluster: &Cluster, place: &Path, victim: Option<u64>, after: Du
 async fn backups_have_all_acknowledged_writes_and_are_whole_whatever_is_killed() {
     let kills = std::env::var("CONCLAVE_TEST_BACKUP_KILLS").map_or(KILLS, |kills| kills.parse().unwrap());
     let cluster = Cluster::start(3).unwrap();
-    let (place, spool) = (TempDir::new().unwrap(), TempDir::new().unwrap());
+    let place = TempDir::new().unwrap();
     bulk::write(&cluster, LARGE, None).await.unwrap();
     let writers = Writers::start(&cluster).unwrap();
 
@@ -146,7 +146,7 @@ async fn backups_have_all_acknowledged_writes_and_are_whole_whatever_is_killed()
         let made = create(&cluster, place.path()).run().unwrap().json().unwrap();
         took = took.max(began.elapsed());
         let backup = place.path().join(made["name"].as_str().unwrap());
-        let state = state_in(&backup, &keyfile(&cluster), spool.path()).unwrap();
+        let state = state_in(&backup, &keyfile(&cluster)).unwrap();
         let missing = acknowledged.iter().filter(|arn| state.secret_by_arn(arn).is_none()).count();
         assert_eq!(missing, 0, "of {last}, in {made}");
         assert_eq!(made["secrets"], state.secret_count());

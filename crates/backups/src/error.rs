@@ -8,6 +8,8 @@ use http::StatusCode;
 use net::FetchError;
 use storage::backup::BackupError;
 
+use crate::name::BackupName;
+
 /// A place that has not done what it was asked for.
 #[derive(Debug, thiserror::Error)]
 pub enum PlaceError {
@@ -48,6 +50,9 @@ pub enum PlaceError {
     /// The backup is not whole.
     #[error(transparent)]
     Backup(#[from] BackupError),
+    /// The full backup of an increment cannot be opened.
+    #[error("the backup is an increment, and needs {0} beside it")]
+    WithoutFull(BackupName, #[source] Box<Self>),
     /// The place has other bytes than it was given.
     #[error("the place gives another file back than it was given")]
     Differs,

@@ -3,6 +3,7 @@
 //! ```text
 //! Place::put     pieces -> a file that is no backup yet -> read back -> the final name
 //! Place::list    the backups of a place, found by their names
+//! Place::open    a backup for reading; an increment together with its full backup
 //! Place::forget  the end of those that are no longer wanted
 //! ```
 //!
@@ -15,6 +16,7 @@ mod bucket;
 mod directory;
 mod error;
 mod name;
+mod open;
 mod place;
 mod retention;
 #[cfg(test)]
@@ -25,6 +27,7 @@ pub use bucket::{Bucket, Credentials, MayReach, Store};
 pub use directory::replace;
 pub use error::PlaceError;
 pub use name::BackupName;
+pub use open::{OpenBackup, open_file};
 pub use place::{Found, Pieces, Place, Stored};
 pub use retention::SPARED;
 pub use words::{date, does_not_open, opens_with, provider_id, short};

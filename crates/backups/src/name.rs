@@ -7,9 +7,11 @@ use storage::backup::BackupHeader;
 use types::ClusterId;
 
 const BEFORE: &str = "conclave-";
+const SINCE: &str = "-since-i";
 const BEHIND: &str = ".backup";
 
-/// The name of a backup: `conclave-7f0c1c9e-e1-i48211907.backup`. Names of one cluster are in the order of its history.
+/// The name of a backup: `conclave-7f0c1c9e-e1-i48211907.backup`, and for an increment to that one
+/// `conclave-7f0c1c9e-e1-i48213550-since-i48211907.backup`. Names of one cluster are in the order of its history.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct BackupName {
     /// The first digits of the cluster's id.
@@ -18,12 +20,20 @@ pub struct BackupName {
     pub epoch: u64,
     /// The log index of the state.
     pub index: u64,
+    /// For an increment, the log index of its full backup.
+    pub since: Option<u64>,
 }
 
 impl BackupName {
     /// The name that a backup gets.
     pub fn of(header: &BackupHeader) -> Self {
-        Self { cluster: Self::short(header.cluster), epoch: header.founding.epoch, index: header.index }
+        let (cluster, epoch) = (Self::short(header.cluster), header.founding.epoch);
+        Self { cluster, epoch, index: header.index, since: header.since }
+    }
+
+    /// The name of the full backup, if this is an increment.
+    pub fn full(&self) -> Option<Self> {
+        Some(Self { index: self.since?, since: None, ..self.clone() })
     }
 
     /// The part of a cluster's id that stands in names.
@@ -33,19 +43,22 @@ impl BackupName {
 
     /// Reads a name; `None` for that of another file.
     pub fn parse(text: &str) -> Option<Self> {
-        let mut parts = text.strip_prefix(BEFORE)?.strip_suffix(BEHIND)?.split('-');
+        let middle = text.strip_prefix(BEFORE)?.strip_suffix(BEHIND)?;
+        let since = middle.split_once(SINCE).and_then(|(_, since)| since.parse().ok());
+        let mut parts = middle.split('-');
         let cluster = parts.next()?.to_owned();
         let epoch = parts.next()?.strip_prefix('e')?.parse().ok()?;
         let index = parts.next()?.strip_prefix('i')?.parse().ok()?;
-        let name = Self { cluster, epoch, index };
+        let name = Self { cluster, epoch, index, since };
         (name.to_string() == text).then_some(name)
     }
 }
 
 impl fmt::Display for BackupName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { cluster, epoch, index } = self;
-        write!(f, "{BEFORE}{cluster}-e{epoch}-i{index}{BEHIND}")
+        let Self { cluster, epoch, index, since } = self;
+        let since = since.map(|since| format!("{SINCE}{since}")).unwrap_or_default();
+        write!(f, "{BEFORE}{cluster}-e{epoch}-i{index}{since}{BEHIND}")
     }
 }
 
@@ -55,15 +68,20 @@ mod tests {
 
     #[test]
     fn names_are_read_as_they_are_written_and_no_others() {
-        let name = BackupName { cluster: "7f0c1c9e".to_owned(), epoch: 1, index: 48_211_907 };
+        let name = BackupName { cluster: "7f0c1c9e".to_owned(), epoch: 1, index: 48_211_907, since: None };
         assert_eq!(name.to_string(), "conclave-7f0c1c9e-e1-i48211907.backup");
-        assert_eq!(BackupName::parse(&name.to_string()), Some(name));
+        assert_eq!(BackupName::parse(&name.to_string()).as_ref(), Some(&name));
+        let text = "conclave-7f0c1c9e-e1-i48213550-since-i48211907.backup";
+        let increment = BackupName::parse(text).unwrap();
+        assert!(increment > name && name.full().is_none());
+        assert_eq!((increment.to_string().as_str(), increment.full()), (text, Some(name)));
         for other in [
             "",
             "conclave-.backup",
             "conclave-7f0c1c9e-e1-i48211907.backup.part",
             "conclave-7f0c1c9e-e01-i1.backup",
             "conclave-7f0c1c9e-e1-i1-i2.backup",
+            "conclave-7f0c1c9e-e1-i2-since-i.backup",
             "other-7f0c1c9e-e1-i1.backup",
         ] {
             assert_eq!(BackupName::parse(other), None, "{other}");

@@ -19,7 +19,7 @@ use crate::name::BackupName;
 use crate::retention::outdated;
 
 /// Bytes that are read from a file at once.
-const READ_BYTES: usize = 256 << 10;
+pub(crate) const READ_BYTES: usize = 256 << 10;
 
 /// The pieces of a backup, or the reason why there are no more. The first one has the whole header.
 pub type Pieces = BoxStream<'static, Result<Bytes, String>>;
@@ -93,24 +93,12 @@ impl Place {
         Ok(found)
     }
 
-    /// Opens a backup. The reader blocks.
-    ///
-    /// # Errors
-    /// [`PlaceError`].
-    pub async fn open(&self, name: &BackupName) -> Result<Box<dyn Read + Send>, PlaceError> {
-        match self {
-            Self::Directory(directory) => directory::open(&directory.join(name.to_string())).await,
-            Self::Bucket(bucket) => bucket.open(name).await,
-        }
-    }
-
     /// The clear part of a backup.
     ///
     /// # Errors
     /// [`PlaceError`].
     pub async fn header(&self, name: &BackupName) -> Result<BackupHeader, PlaceError> {
-        let file = self.open(name).await?;
-        blocking(move || Ok(BackupReader::begin(file)?.header().clone())).await
+        Ok(self.open_alone(name).await?.header().clone())
     }
 
     /// The last of these backups that was begun until a time, if any was. They are in the order of one cluster's

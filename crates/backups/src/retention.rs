@@ -8,7 +8,7 @@ use types::Timestamp;
 use crate::name::BackupName;
 use crate::place::Found;
 
-/// Backups that are never deleted: the last ones that were found whole.
+/// Full backups that are never deleted: the last ones that were found whole.
 pub const SPARED: usize = 3;
 /// Age above which one backup of each day is enough.
 const EACH_FOR: Duration = Duration::from_hours(24);
@@ -16,8 +16,9 @@ const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
 /// The backups of a cluster, as names have its id, that are no longer wanted.
 ///
-/// All of the last day are kept, then the last one of each day (UTC), and none that is older than `keep`. The last ones
-/// that are whole stay in any case, and so do those at the log indexes in `verified`.
+/// All of the last day are kept, then the last full one of each day (UTC), and none that is older than `keep`. These
+/// stay in any case: the newest backup and the last full ones that are whole, those at the log indexes in `verified`,
+/// and the full backup of each increment that stays.
 pub(crate) fn outdated(
     found: &[Found],
     cluster: &str,
@@ -27,17 +28,22 @@ pub(crate) fn outdated(
 ) -> Vec<BackupName> {
     let mut own: Vec<&Found> = found.iter().filter(|found| found.name.cluster == cluster).collect();
     own.sort_by(|one, other| other.name.cmp(&one.name));
-    let mut days = BTreeSet::new();
+    let newest = own.iter().find(|found| found.is_whole).map(|found| &found.name);
+    let (mut days, mut needed) = (BTreeSet::new(), BTreeSet::new());
     let (mut spared, mut outdated) = (0, Vec::new());
-    for found in own {
-        let is_first_of_day = found.is_whole && days.insert(found.at.as_millis() / DAY_MS);
-        if found.is_whole && spared < SPARED {
+    for found in &own {
+        let is_full = found.is_whole && found.name.since.is_none();
+        let is_first_of_day = is_full && days.insert(found.at.as_millis() / DAY_MS);
+        if is_full && spared < SPARED {
             spared += 1;
             continue;
         }
         let age = now.since(found.at);
         let is_wanted = age <= keep && (age <= EACH_FOR || is_first_of_day);
-        if !is_wanted && !verified.contains(&found.name.index) {
+        let must_stay = newest == Some(&found.name) || needed.contains(&found.name);
+        if is_wanted || must_stay || verified.contains(&found.name.index) {
+            needed.extend(found.name.full());
+        } else {
             outdated.push(found.name.clone());
         }
     }
@@ -54,7 +60,7 @@ mod tests {
     /// A backup for each hour of so many, the newest one now.
     fn hourly(hours: u64) -> Vec<Found> {
         let found = |age: u64| Found {
-            name: BackupName { cluster: "7f0c1c9e".to_owned(), epoch: 1, index: 10_000 - age },
+            name: BackupName { cluster: "7f0c1c9e".to_owned(), epoch: 1, index: 10_000 - age, since: None },
             bytes: 1,
             at: Timestamp::from_millis(NOW.as_millis() - age * 60 * 60 * 1_000),
             is_whole: true,
@@ -87,6 +93,20 @@ mod tests {
         let mut cut = old;
         cut[0].is_whole = false;
         assert_eq!(kept(&cut, MONTH, &[]), [1_901, 1_902, 1_903]);
+    }
+
+    #[test]
+    fn an_increment_goes_after_a_day_and_keeps_its_full_backup_until_then() {
+        // A full backup each ten hours, and increments between them.
+        let mut found = hourly(61);
+        for (age, found) in (0..).zip(&mut found) {
+            found.name.since = (age % 10 != 0).then(|| 10_000 - u64::next_multiple_of(age, 10));
+        }
+        let day = Duration::from_hours(24);
+        assert_eq!(kept(&found, day, &[]), (0..=24).chain([30]).collect::<Vec<_>>());
+        assert!(kept(&found, MONTH, &[]).iter().all(|age| *age <= 24 || age % 10 == 0));
+        // The last state stays, however old it is.
+        assert_eq!(kept(&found[27..], day, &[]), [27, 30, 40, 50]);
     }
 
     #[test]

@@ -27,7 +27,7 @@ fn backup(index: u64) -> (Vec<Bytes>, Arc<Barrier>) {
     let last = LogId { term: 1, leader: NodeId(1), index };
     let head = Head { last, membership_log_id: None, membership: Vec::new() };
     let at = Timestamp::from_millis(BEGINNING + index);
-    let writer = BackupWriter::begin(&barrier, scratch::keyring(CLUSTER), head, State::default(), at).unwrap();
+    let writer = BackupWriter::begin(&barrier, scratch::keyring(CLUSTER), head, &State::default(), None, at).unwrap();
     (writer.map(Bytes::from).collect(), barrier)
 }
 
@@ -129,7 +129,7 @@ async fn nothing_is_left_of_a_backup_that_ends_early_or_is_not_whole() {
 async fn the_next_backup_removes_what_a_killed_process_has_left() {
     let directory = tempfile::tempdir().unwrap();
     let place = Place::Directory(directory.path().to_owned());
-    let name = BackupName { cluster: "7f7f7f7f".to_owned(), epoch: 1, index: 6 };
+    let name = BackupName { cluster: "7f7f7f7f".to_owned(), epoch: 1, index: 6, since: None };
     let [left, busy, other] =
         [format!("{name}.00000001.part"), format!("{name}.00000002.part"), "of-a-person.part".to_owned()];
     let writers = [&left, &busy, &other].map(|name| File::create(directory.path().join(name)).unwrap());

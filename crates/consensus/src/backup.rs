@@ -4,6 +4,9 @@
 //! leader has a follower make it, the one that is least behind, since writes need the leader's time; only if none can,
 //! the leader does it itself. The state is taken at one log index and costs nothing to hold.
 //!
+//! The node that makes a full backup for a schedule remembers its state for a while, and makes the increments to it.
+//! That costs the memory of the records that have changed since. A node that does not remember makes a full backup.
+//!
 //! Pieces are made a few ahead of their reader, each on a thread that may block. A reader that takes nothing for a
 //! minute ends its backup: it would keep the state of that index in memory.
 
@@ -11,6 +14,7 @@ use std::cmp::Reverse;
 use std::fmt;
 use std::future::ready;
 use std::io;
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -19,12 +23,13 @@ use futures_util::{Stream, StreamExt};
 use proto::raft::v1 as pb;
 use state::State;
 use storage::Keyring;
-use storage::backup::BackupWriter;
+use storage::backup::{BackupWriter, FullBackup};
 use tokio::sync::mpsc;
 use tonic::Status;
 use types::{NodeId, limits};
 
 use crate::barrier::NoQuorum;
+use crate::boots::lock;
 use crate::checkpoint::head_of;
 use crate::config::Custody;
 use crate::network::Traffic;
@@ -50,8 +55,49 @@ pub enum BackupFailed {
     Ended(String),
 }
 
+/// A full backup, and the node that has made it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct MadeBy {
+    /// The node.
+    pub node: NodeId,
+    /// The log index of the backup.
+    pub index: u64,
+}
+
+/// The part of a backup in a series of increments. The default is a full backup that stands alone.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Series {
+    /// The full backup to which an increment is wanted.
+    pub since: Option<MadeBy>,
+    /// Time for which the next increment may be asked for.
+    pub remember: Duration,
+}
+
+/// The full backup that this node can make increments to, until a time.
+#[derive(Clone, Default)]
+pub(crate) struct Remembered(Arc<Mutex<Option<(FullBackup, Instant)>>>);
+
+impl Remembered {
+    fn at(&self, index: u64) -> Option<FullBackup> {
+        lock(&self.0).as_ref().filter(|(full, _)| full.index == index).map(|(full, _)| full.clone())
+    }
+
+    fn keep(&self, full: FullBackup, time: Duration) {
+        let Some(until) = Instant::now().checked_add(time).filter(|_| !time.is_zero()) else { return };
+        // A large state is dropped outside of the lock.
+        let _before = lock(&self.0).replace((full, until));
+        let remembered = Arc::downgrade(&self.0);
+        tokio::spawn(async move {
+            tokio::time::sleep(time).await;
+            let Some(remembered) = remembered.upgrade() else { return };
+            let _ended = lock(&remembered).take_if(|(_, kept_until)| *kept_until == until);
+        });
+    }
+}
+
 /// A backup on its way: the file of [`storage::backup`] in pieces.
 pub struct Backup {
+    maker: NodeId,
     secrets: u64,
     pieces: BoxStream<'static, Result<Bytes, BackupFailed>>,
 }
@@ -63,7 +109,12 @@ impl fmt::Debug for Backup {
 }
 
 impl Backup {
-    /// Number of the secrets in it.
+    /// The node that makes it.
+    pub const fn maker(&self) -> NodeId {
+        self.maker
+    }
+
+    /// Number of the secrets in its state.
     pub const fn secrets(&self) -> u64 {
         self.secrets
     }
@@ -75,7 +126,7 @@ impl Backup {
 
     /// The answer to a peer.
     pub(crate) fn into_messages(self) -> impl Stream<Item = Result<pb::BackupResponse, Status>> + Send + 'static {
-        let Self { secrets, pieces } = self;
+        let Self { secrets, pieces, .. } = self;
         pieces.map(move |piece| match piece {
             Ok(piece) => Ok(pb::BackupResponse { secrets, piece }),
             Err(error) => Err(Status::aborted(error.to_string())),
@@ -88,22 +139,23 @@ impl Replica {
     ///
     /// # Errors
     /// [`BackupFailed`].
-    pub async fn backup(&self, deadline: Instant) -> Result<Backup, BackupFailed> {
+    pub async fn backup(&self, series: Series, deadline: Instant) -> Result<Backup, BackupFailed> {
         let index = self.inner.read_barrier(deadline).await?.applied_index;
+        let (maker, since) = series.since.map(|full| (full.node, full.index)).unzip();
+        let remember_ms = u64::try_from(series.remember.as_millis()).unwrap_or(u64::MAX);
+        let request = pb::BackupRequest { index, since, remember_ms };
         let mut followers = self.inner.answering().unwrap_or_default();
         followers.retain(|follower| follower.id != self.inner.id);
-        followers.sort_by_key(|follower| Reverse(follower.matched));
+        followers.sort_by_key(|follower| (Some(follower.id) != maker, Reverse(follower.matched)));
         for follower in followers {
-            match self.inner.backup_of(follower.id, index).await {
+            match self.inner.backup_of(follower.id, request).await {
                 Ok(backup) => return Ok(backup),
                 Err(error) => tracing::info!(follower = %follower.id, %error, "another node makes the backup"),
             }
         }
-        self.inner.make_backup(index, deadline).await
+        self.inner.make_backup(request, deadline).await
     }
-}
 
-impl Replica {
     /// The keyring of the cluster, as this node's state or else its file has it. It blocks.
     ///
     /// # Errors
@@ -115,10 +167,10 @@ impl Replica {
 
 impl Inner {
     /// Has a follower begin a backup.
-    async fn backup_of(&self, follower: NodeId, index: u64) -> Result<Backup, BackupFailed> {
+    async fn backup_of(&self, follower: NodeId, request: pb::BackupRequest) -> Result<Backup, BackupFailed> {
         let mut peer = self.peer_client(follower, Traffic::Backup).ok_or_else(|| ended("it is not a member"))?;
         let begin = async {
-            let mut messages = peer.backup(pb::BackupRequest { index }).await?.into_inner();
+            let mut messages = peer.backup(request).await?.into_inner();
             let first = messages.message().await?;
             Ok::<_, Status>(first.map(|first| (first, messages)))
         };
@@ -128,11 +180,12 @@ impl Inner {
         let secrets = first.secrets;
         let messages = stream::iter([Ok(first)]).chain(messages);
         let pieces = messages.map(|message| message.map(|message| message.piece).map_err(|status| told(&status)));
-        Ok(Backup { secrets, pieces: pieces.boxed() })
+        Ok(Backup { maker: follower, secrets, pieces: pieces.boxed() })
     }
 
     /// Begins a backup of this node's own state, once that has reached the index.
-    pub(crate) async fn make_backup(&self, index: u64, deadline: Instant) -> Result<Backup, BackupFailed> {
+    pub(crate) async fn make_backup(&self, request: pb::BackupRequest, deadline: Instant) -> Result<Backup, BackupFailed> {
+        let pb::BackupRequest { index, since, remember_ms } = request;
         let turn = self.backups.clone().try_acquire_owned().map_err(|_| BackupFailed::Busy)?;
         let reached = tokio::time::timeout_at(deadline.into(), self.publisher.applied_at_least(index)).await;
         reached.map_err(|_| NoQuorum)?.ok_or_else(|| ended("the node is stopping"))?;
@@ -140,10 +193,14 @@ impl Inner {
             self.raft.with_state_machine::<_, (SnapshotMeta, State)>(|machine| Box::pin(ready(machine.whole())));
         let (meta, state) = whole.await.map_err(|error| ended(&error))?;
         let secrets = u64::try_from(state.secret_count()).unwrap_or(u64::MAX);
+        let head = head_of(&meta).map_err(|error| ended(&error))?;
+        let since = since.and_then(|index| self.remembered.at(index)).filter(|full| full.can_be_followed_by(&state));
+        let full = since.clone().unwrap_or_else(|| FullBackup { index: head.last.index, state: state.clone() });
+        self.remembered.keep(full, Duration::from_millis(remember_ms));
         let (barrier, custody, at) = (self.barrier.clone(), self.custody.clone(), self.clock.now());
         let begun = tokio::task::spawn_blocking(move || {
             let keyring = keyring_of(&state, &*custody)?;
-            BackupWriter::begin(&barrier, keyring, head_of(&meta)?, state, at).map_err(io::Error::other)
+            BackupWriter::begin(&barrier, keyring, head, &state, since.as_ref(), at).map_err(io::Error::other)
         });
         let writer = begun.await.map_err(io::Error::other).flatten().map_err(|error| ended(&error))?;
         let (made, pieces) = mpsc::channel(PIECES_AHEAD);
@@ -151,7 +208,7 @@ impl Inner {
             let _turn = turn;
             make(writer, made).await;
         });
-        Ok(Backup { secrets, pieces: taken(pieces).boxed() })
+        Ok(Backup { maker: self.id, secrets, pieces: taken(pieces).boxed() })
     }
 }
 
@@ -211,6 +268,20 @@ mod tests {
         assert_eq!(taken.len(), PIECES_AHEAD + 1);
         assert!(taken[..PIECES_AHEAD].iter().all(Result::is_ok));
         assert!(matches!(taken[PIECES_AHEAD], Err(BackupFailed::Ended(_))));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_full_backup_is_forgotten_once_no_increment_is_asked_for() {
+        let (remembered, minute) = (Remembered::default(), Duration::from_mins(1));
+        let full = |index| FullBackup { index, state: State::default() };
+        remembered.keep(full(7), minute);
+        remembered.keep(full(7), 3 * minute);
+        // A backup that stands alone changes nothing.
+        remembered.keep(full(9), Duration::ZERO);
+        tokio::time::sleep(2 * minute).await;
+        assert!(remembered.at(7).is_some() && remembered.at(9).is_none());
+        tokio::time::sleep(2 * minute).await;
+        assert!(remembered.at(7).is_none());
     }
 
     #[tokio::test]

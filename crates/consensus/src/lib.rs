@@ -61,7 +61,7 @@ mod wire;
 mod tests;
 
 pub use authorities::{AuthorityError, OpenedAuthority, trusted_authorities};
-pub use backup::{Backup, BackupFailed};
+pub use backup::{Backup, BackupFailed, MadeBy, Series};
 pub use barrier::NoQuorum;
 pub use checkpoint::{CheckpointError, Retention};
 pub use condemned::NextLife;

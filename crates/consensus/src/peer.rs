@@ -445,7 +445,7 @@ impl Raft for PeerService {
 
     async fn backup(&self, request: Request<pb::BackupRequest>) -> Result<Response<Self::BackupStream>, Status> {
         self.member(&request)?;
-        let backup = self.inner.make_backup(request.get_ref().index, Instant::now() + limits::FORWARD_TIMEOUT).await;
+        let backup = self.inner.make_backup(request.into_inner(), Instant::now() + limits::FORWARD_TIMEOUT).await;
         let backup = backup.map_err(|error| Status::aborted(error.to_string()))?;
         Ok(self.answer(Box::pin(backup.into_messages())))
     }

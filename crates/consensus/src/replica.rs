@@ -15,6 +15,7 @@ use storage::{Barrier, Head, LogCodec, SledStateStore, StateStore};
 use tokio::sync::Semaphore;
 use types::{ClusterId, NodeId, Timestamp, limits};
 
+use crate::backup::Remembered;
 use crate::barrier::{self, NoQuorum, ReadIndexRounds};
 use crate::boots::{self, BootRecords};
 use crate::checkpoint::{self, CheckpointError, Checkpoints, Retention};
@@ -130,6 +131,7 @@ pub(crate) struct Inner {
     pub(crate) receiving: tokio::sync::Mutex<()>,
     /// One for each backup that this node may make at once.
     pub(crate) backups: Arc<Semaphore>,
+    pub(crate) remembered: Remembered,
     /// The audit trail, once it is open.
     pub(crate) trail: OnceLock<Arc<dyn TrailSource>>,
     /// Learns of purges, once there is a service.
@@ -243,6 +245,7 @@ impl Replica {
             incoming: config.data_dir.join("incoming"),
             receiving: tokio::sync::Mutex::default(),
             backups: Arc::new(Semaphore::new(limits::BACKUPS_AT_ONCE)),
+            remembered: Remembered::default(),
             trail: OnceLock::new(),
             purge_witness: OnceLock::new(),
             rival: Mutex::default(),

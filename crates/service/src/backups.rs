@@ -10,6 +10,7 @@
 //! ```
 
 mod engine;
+mod increments;
 mod place;
 pub(crate) mod recover;
 mod times;
@@ -87,7 +88,7 @@ impl Service {
         let view = self.door.view_past_barrier(caller, record).await?;
         authorize(&view, Action::CreateBackup, &OfCluster, &mut record.decision)?;
         let failed = |error: consensus::BackupFailed| ApiError::new(ErrorCode::ServiceUnavailable, error.to_string());
-        let backup = Box::pin(replica.backup(deadline(caller))).await.map_err(failed)?;
+        let backup = Box::pin(replica.backup(consensus::Series::default(), deadline(caller))).await.map_err(failed)?;
         administration(Action::CreateBackup, &view, "everything, encrypted");
         let secrets = backup.secrets();
         Ok(BackupPieces { secrets, pieces: backup.into_pieces().map(move |piece| piece.map_err(failed)).boxed() })

@@ -40,7 +40,7 @@ pub struct BackupTerms {
     pub authorities: Option<Arc<str>>,
     /// The secret with the access key for the store.
     pub credentials: Option<SecretArn>,
-    /// Times of day for backups, `cron(...)` or `rate(...)`.
+    /// Times of day for full backups, `cron(...)` or `rate(...)`.
     pub full: Option<Arc<str>>,
     /// Longest time between two backups.
     pub every_seconds: Option<u64>,
@@ -55,7 +55,7 @@ pub struct BackupProgress {
     pub last: Option<MadeBackup>,
     /// The last attempt, if it has failed.
     pub failure: Option<BackupFailure>,
-    /// Log indexes of the last backups that were found whole, the newest one last.
+    /// Log indexes of the last full backups that were found whole, the newest one last.
     pub verified: Vec<u64>,
     /// The backups that are kept, by what opens them, the oldest ones first.
     pub kept: Vec<KeptBackups>,

@@ -740,7 +740,6 @@ fn a_recorded_backup_opens_with_the_keyfile_of_its_day() {
     let checked = begin().check(&barrier).unwrap();
     snapshot.check("digest", &checked.content.digest);
     assert_eq!(checked.sum, begin().finish().unwrap());
-    let directory = tempfile::tempdir().unwrap();
-    let received = begin().receive(&barrier, directory.path()).unwrap();
+    let received = begin().receive(&barrier).unwrap();
     assert_eq!((received.head, crate::digest(&received.state)), (head(), checked.content.digest));
 }

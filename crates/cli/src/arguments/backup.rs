@@ -62,13 +62,14 @@ pub(crate) enum ScheduleCommand {
         /// A directory that all nodes share, such as a mounted one, or `s3://bucket/prefix`.
         #[arg(long, value_name = "DIR|s3://...")]
         to: String,
-        /// Times of day, in UTC: `cron(0 2 * * ? *)` for each night at two.
+        /// Times of day for full backups, in UTC: `cron(0 2 * * ? *)` for each night at two.
         #[arg(long, value_name = "EXPRESSION", required_unless_present = "every")]
         full: Option<String>,
-        /// Longest time between two backups, such as 5m or 12h.
+        /// Longest time between two backups, such as 5m or 12h. With --full, the backups between the full ones are
+        /// increments.
         #[arg(long, value_name = "TIME", value_parser = age)]
         every: Option<Duration>,
-        /// Time for which backups are kept. Of those that are older than a day, the last one of each day is.
+        /// Time for which backups are kept. Of those that are older than a day, the last full one of each day is.
         #[arg(long, value_name = "TIME", value_parser = age, default_value = "30d")]
         keep: Duration,
         /// The secret with the access key for the store: JSON with `access_key_id` and `secret_access_key`.

@@ -4,22 +4,23 @@ mod schedule;
 mod words;
 
 use std::fs::File;
-use std::io::{self, BufReader, Read, Write};
+use std::io::{self, BufReader, Write};
+use std::ops::ControlFlow;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
-use backups::{BackupName, Found, Pieces, Place, Stored, date, opens_with, replace};
+use backups::{BackupName, Found, OpenBackup, Pieces, Place, Stored, date, open_file, opens_with, replace};
 use bytes::Bytes;
 use client::Client;
 use client::backups::{Backup, ListBackupsRequest, ListedBackup, RewrapBackupRequest};
 use futures_util::{StreamExt, stream};
-use key_service::Keyring;
+use key_service::{Barrier, Keyring};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use state::RecordKind;
-use storage::backup::{BACKUP_END_BYTES, BackupHeader, BackupReader, CheckedBackup};
+use storage::backup::{BACKUP_END_BYTES, BackupHeader, BackupReader, BackupSum};
 use types::Timestamp;
 
 use self::words::time;
@@ -145,20 +146,27 @@ async fn to_stdout(mut backup: Backup) -> anyhow::Result<Made> {
     Ok(Made { name: BackupName::of(&header), header, bytes })
 }
 
-/// A file on this machine or in a store.
-type AnyFile = BufReader<Box<dyn Read + Send>>;
-
-async fn open(file: &str, store: &StoreArgs) -> anyhow::Result<BackupReader<AnyFile>> {
-    let opened: Box<dyn Read + Send> = if Place::is_bucket(file) {
+/// Opens a file on this machine or in a store.
+async fn open(file: &str, store: &StoreArgs) -> anyhow::Result<OpenBackup> {
+    let opened = if Place::is_bucket(file) {
         let (of, name) = file.rsplit_once('/').context("it names no backup")?;
         let name = BackupName::parse(name).ok_or_else(|| Usage(format!("{name} is the name of no backup")))?;
-        place(of, store)?.open(&name).await?
+        place(of, store)?.open(&name).await
     } else {
-        Box::new(File::open(file).with_context(|| format!("cannot read {file}"))?)
+        open_file(Path::new(file)).await
     };
-    // A store is read by a thread that may wait.
-    let begin = move || BackupReader::begin(BufReader::with_capacity(READ_BYTES, opened));
-    tokio::task::spawn_blocking(begin).await?.with_context(|| file.to_owned())
+    opened.with_context(|| file.to_owned())
+}
+
+/// Reads a backup to its end. With a barrier it opens all records, and counts the secrets.
+fn read(backup: OpenBackup, barrier: Option<Arc<Barrier>>) -> anyhow::Result<(BackupSum, Option<u64>)> {
+    let Some(barrier) = barrier else { return Ok((backup.finish()?, None)) };
+    let mut secrets = 0;
+    let checked = backup.visit(&barrier, |key, _| {
+        secrets += u64::from(key.kind == RecordKind::Secret);
+        ControlFlow::Continue(())
+    })?;
+    Ok((checked.context("the backup was not read to its end")?.sum, Some(secrets)))
 }
 
 async fn check(file: &str, opening: OpeningArgs, store: &StoreArgs, output: Output) -> anyhow::Result<()> {
@@ -166,12 +174,9 @@ async fn check(file: &str, opening: OpeningArgs, store: &StoreArgs, output: Outp
     let header = backup.header().clone();
     let barrier = if opening.is_given() { Some(Arc::new(opening.open(&header)?)) } else { None };
     let is_open = barrier.is_some();
-    let read = tokio::task::spawn_blocking(move || match barrier {
-        Some(barrier) => backup.check(&barrier).map(|CheckedBackup { sum, content }| (sum, Some(content))),
-        None => backup.finish().map(|sum| (sum, None)),
-    });
-    let (sum, content) = read.await?.with_context(|| file.to_owned())?;
-    let secrets = content.as_ref().map(|content| content.count(RecordKind::Secret));
+    let read = tokio::task::spawn_blocking(move || read(backup, barrier));
+    let (sum, secrets) = read.await?.with_context(|| file.to_owned())?;
+    let full = BackupName::of(&header).full().map(|full| full.to_string());
     let opens_with = opens_with(&header.keyring);
     let json = json!({
         "whole": true,
@@ -182,6 +187,7 @@ async fn check(file: &str, opening: OpeningArgs, store: &StoreArgs, output: Outp
         "cluster_id": header.cluster.to_string(),
         "epoch": header.founding.epoch,
         "log_index": header.index,
+        "increment_to": full,
         "at": told_time(header.at),
         "opens_with": opens_with,
     });
@@ -189,6 +195,9 @@ async fn check(file: &str, opening: OpeningArgs, store: &StoreArgs, output: Outp
         let (cluster, epoch, index) = (BackupName::short(header.cluster), header.founding.epoch, header.index);
         let (size, at) = (size(sum.bytes), told_time(header.at));
         writeln!(out, "cluster {cluster}, epoch {epoch}, log index {index}, {at}: {size}, whole")?;
+        if let Some(full) = &full {
+            writeln!(out, "an increment to {full}, which is whole too")?;
+        }
         match secrets {
             Some(secrets) => writeln!(out, "opens, digest right; {secrets} secrets"),
             None => writeln!(out, "not opened. It opens with: {opens_with}"),

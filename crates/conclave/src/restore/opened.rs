@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use anyhow::Context;
-use backups::opens_with;
+use backups::{OpenBackup, opens_with};
 use cli::failure::Usage;
 use cli::opening::{keyfile, unseal};
 use cli::operator::Token;
@@ -17,7 +17,7 @@ use storage::Head;
 use storage::backup::BackupHeader;
 use types::Plaintext;
 
-use super::sources::{Reader, Source, Sources};
+use super::sources::{Source, Sources};
 use crate::server::AtHand;
 
 /// A keyfile, a token, and what was typed in.
@@ -147,7 +147,7 @@ async fn newer_state(source: &Source, keys: &Keys, chosen: &BackupHeader) -> any
 }
 
 /// Reads a backup with the terms of a newer one, or with its own keyring if some of its terms are retired by now.
-async fn read_older(reader: Reader, keys: &Keys, newer: &Unsealed) -> anyhow::Result<Opened> {
+async fn read_older(reader: OpenBackup, keys: &Keys, newer: &Unsealed) -> anyhow::Result<Opened> {
     if reader.must_be_sealed_by(&newer.barrier).is_ok() {
         return read(reader, shared(newer)?).await;
     }
@@ -161,9 +161,8 @@ fn shared(unsealed: &Unsealed) -> anyhow::Result<Arc<Barrier>> {
     Ok(Arc::new(barrier.up_to(barrier.active_term())?))
 }
 
-async fn read(reader: Reader, barrier: Arc<Barrier>) -> anyhow::Result<Opened> {
+async fn read(reader: OpenBackup, barrier: Arc<Barrier>) -> anyhow::Result<Opened> {
     let header = reader.header().clone();
-    let spool = std::env::temp_dir();
-    let received = tokio::task::spawn_blocking(move || reader.receive(&barrier, &spool)).await??;
+    let received = tokio::task::spawn_blocking(move || reader.receive(&barrier)).await??;
     Ok(Opened { header, head: received.head, state: received.state })
 }

@@ -1,22 +1,13 @@
 //! The backups that a restore begins with: the one that was asked for, and newer ones that tell what has ended since.
 
 use std::collections::BTreeSet;
-use std::fs::File;
-use std::io::{BufReader, Read};
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
-use backups::{BackupName, Place};
+use backups::{BackupName, OpenBackup, Place, open_file};
 use cli::RestoreArgs;
 use cli::failure::Usage;
 use cli::store::place;
-use storage::backup::BackupReader;
-
-/// Bytes that are read at once.
-const READ_BYTES: usize = 256 << 10;
-
-/// A backup on its way here.
-pub(super) type Reader = BackupReader<BufReader<Box<dyn Read + Send>>>;
 
 /// A backup that can be read.
 #[derive(Clone, Debug)]
@@ -50,14 +41,12 @@ impl Source {
     ///
     /// # Errors
     /// A file that cannot be read, or is no backup.
-    pub(super) async fn open(&self) -> anyhow::Result<Reader> {
-        let file: Box<dyn Read + Send> = match self {
-            Self::File(path) => Box::new(File::open(path).with_context(|| format!("cannot read {}", path.display()))?),
-            Self::Stored(place, name) => place.open(name).await.with_context(|| format!("cannot read {name}"))?,
+    pub(super) async fn open(&self) -> anyhow::Result<OpenBackup> {
+        let opened = match self {
+            Self::File(path) => open_file(path).await,
+            Self::Stored(place, name) => place.open(name).await,
         };
-        // A store is read by a thread that may wait.
-        let begin = move || BackupReader::begin(BufReader::with_capacity(READ_BYTES, file));
-        Ok(tokio::task::spawn_blocking(begin).await?.with_context(|| self.to_string())?)
+        opened.with_context(|| self.to_string())
     }
 }
 
@@ -83,8 +72,7 @@ pub(super) async fn choose(args: &RestoreArgs) -> anyhow::Result<Sources> {
         return Err(Usage("--at chooses among the backups of a directory: name that, and not a file".to_owned()).into());
     }
     let name = path.file_name().and_then(|name| BackupName::parse(name.to_str()?));
-    let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    let place = Place::Directory(parent.to_owned());
+    let place = Place::around(path);
     let newer = match name {
         Some(name) if path.exists() => newer_than(&place, &whole_names(&place).await?, &name),
         _ => Vec::new(),
@@ -130,7 +118,7 @@ mod tests {
     use super::*;
 
     fn name(cluster: &str, epoch: u64, index: u64) -> BackupName {
-        BackupName { cluster: cluster.to_owned(), epoch, index }
+        BackupName { cluster: cluster.to_owned(), epoch, index, since: None }
     }
 
     #[test]

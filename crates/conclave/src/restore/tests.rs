@@ -51,7 +51,7 @@ impl Lost {
         let barrier = keyring.unseal(&[&keyfile]).unwrap().barrier;
         let last = LogId { term: 7, leader: NodeId(1), index: 1 };
         let head = Head { last, membership_log_id: None, membership: MEMBERSHIP.to_vec() };
-        let writer = BackupWriter::begin(&barrier, keyring, head, started(&operator, &barrier), AT).unwrap();
+        let writer = BackupWriter::begin(&barrier, keyring, head, &started(&operator, &barrier), None, AT).unwrap();
         let backup = place.path().join(BackupName::of(writer.header()).to_string());
         fs::write(&backup, writer.flatten().collect::<Vec<u8>>()).unwrap();
         Self { cluster: barrier.cluster(), place, operator, backup }

@@ -2,14 +2,15 @@ use std::sync::atomic::Ordering;
 
 use futures_util::TryStreamExt;
 use state::RecordKind;
-use storage::backup::{BackupReader, CheckedBackup};
+use storage::backup::{BackupHeader, BackupReader, CheckedBackup};
 use types::limits;
 
-use super::harness::{Cluster, soon};
+use super::harness::{Cluster, LIMIT, soon};
+use crate::{MadeBy, Series};
 
 /// The backup that a node gives, after it was checked.
 async fn backup(cluster: &Cluster, id: u64) -> CheckedBackup {
-    let backup = cluster.node(id).backup(soon()).await.unwrap();
+    let backup = cluster.node(id).backup(Series::default(), soon()).await.unwrap();
     let secrets = backup.secrets();
     let pieces: Vec<_> = backup.into_pieces().try_collect().await.unwrap();
     let checked = BackupReader::begin(&pieces.concat()[..]).unwrap().check(&cluster.barrier).unwrap();
@@ -49,4 +50,29 @@ async fn a_backup_has_all_that_was_acknowledged_and_leaves_the_leader_alone() {
     }
     backup(&cluster, leader).await;
     assert_eq!(makers(&cluster), [leader]);
+}
+
+/// The header of the next backup of a series, and the node that has made it.
+async fn next_of(cluster: &Cluster, id: u64, since: Option<MadeBy>) -> (BackupHeader, MadeBy) {
+    let backup = cluster.node(id).backup(Series { since, remember: LIMIT }, soon()).await.unwrap();
+    let node = backup.maker();
+    let pieces: Vec<_> = backup.into_pieces().try_collect().await.unwrap();
+    let header = BackupReader::begin(&pieces[0][..]).unwrap().header().clone();
+    let index = header.index;
+    (header, MadeBy { node, index })
+}
+
+#[tokio::test]
+async fn only_the_node_that_has_made_a_full_backup_makes_increments_to_it() {
+    let cluster = Cluster::start().await;
+    let (leader, followers) = cluster.leader_and_followers().await;
+    let (header, full) = next_of(&cluster, followers[0], None).await;
+    assert_eq!(header.since, None);
+    for name in ["one", "two"] {
+        cluster.write(leader, name).await;
+        // An operator's own backup does not end the series.
+        backup(&cluster, followers[0]).await;
+        assert_eq!(next_of(&cluster, followers[0], Some(full)).await.0.since, Some(full.index));
+    }
+    assert_eq!(next_of(&cluster, followers[1], Some(full)).await.0.since, None);
 }

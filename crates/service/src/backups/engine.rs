@@ -14,6 +14,7 @@ use key_service::Keyring;
 use state::{BackupFailure, BackupProgress, BackupSchedule, Command, KeptBackups, MadeBackup, NoteBackup};
 use types::{Principal, ProposalId, Timestamp, limits};
 
+use super::increments::{LastFull, series};
 use super::times::{is_due, is_overdue};
 use super::{keep, place};
 use crate::door::Door;
@@ -32,14 +33,14 @@ const REASON_CHARS: usize = 500;
 
 /// Works until the service is gone, whenever this node leads.
 pub(super) async fn run(door: Weak<Door<Replica>>) {
-    let mut was_overdue = false;
+    let (mut was_overdue, mut full) = (false, None);
     loop {
         tokio::time::sleep(LOOK_EVERY).await;
         let Some(door) = door.upgrade() else { return };
         let published = door.replicated.local_state();
         let (schedule, progress) = (published.state.backup_schedule(), published.state.backup_progress());
         let Some(schedule) = schedule.filter(|_| door.replicated.leading_term().is_some()) else {
-            was_overdue = false;
+            (was_overdue, full) = (false, None);
             continue;
         };
         let (progress, now) = (progress.map(Arc::as_ref), door.clock.now());
@@ -50,15 +51,15 @@ pub(super) async fn run(door: Weak<Door<Replica>>) {
         }
         was_overdue = overdue;
         if is_due(schedule, progress, now) {
-            Box::pin(take_turn(&door, schedule, progress.cloned().unwrap_or_default(), now)).await;
+            Box::pin(take_turn(&door, schedule, progress.cloned().unwrap_or_default(), &mut full, now)).await;
         }
     }
 }
 
 /// Makes a backup, and notes what came of it.
-async fn take_turn(door: &Door<Replica>, schedule: &BackupSchedule, before: BackupProgress, now: Timestamp) {
+async fn take_turn(door: &Door<Replica>, schedule: &BackupSchedule, before: BackupProgress, full: &mut Option<LastFull>, now: Timestamp) {
     let began = Instant::now();
-    let progress = match make(door, schedule, &before, now).await {
+    let progress = match make(door, schedule, &before, full, now).await {
         Ok(progress) => {
             let made = progress.last.as_ref().map(|made| (&*made.name, made.bytes));
             let (name, bytes) = made.unwrap_or_default();
@@ -78,18 +79,27 @@ async fn make(
     door: &Door<Replica>,
     schedule: &BackupSchedule,
     before: &BackupProgress,
+    full: &mut Option<LastFull>,
     now: Timestamp,
 ) -> Result<BackupProgress, String> {
     let place = place::of(door, &schedule.terms).await?;
-    let backup = door.replicated.backup(Instant::now() + limits::REQUEST_DEADLINE).await;
+    if let Some(last) = full
+        && place.header(&last.name).await.is_err()
+    {
+        // An increment to a file that is gone would be of no use.
+        *full = None;
+    }
+    let series = series(schedule, full.as_ref(), now);
+    let backup = door.replicated.backup(series, Instant::now() + limits::REQUEST_DEADLINE).await;
     let backup = backup.map_err(|error| error.to_string())?;
-    let secrets = backup.secrets();
+    let (maker, secrets) = (backup.maker(), backup.secrets());
     let pieces = backup.into_pieces().map(|piece| piece.map_err(|error| error.to_string())).boxed();
     let stored = place.put(pieces, Some(door.shared_barrier())).await.map_err(|error| error.with_causes())?;
+    *full = LastFull::after(full.take(), &stored, maker, schedule, now);
     let Stored { name, header, sum } = stored;
 
     let mut verified = before.verified.clone();
-    verified.push(name.index);
+    verified.extend(name.since.is_none().then_some(name.index));
     let verified = verified.split_off(verified.len().saturating_sub(SPARED));
     let left = forget(&place, door, schedule, &verified).await;
     let left = left.inspect_err(|error| tracing::warn!(error = error.with_causes(), "old backups stay")).ok();

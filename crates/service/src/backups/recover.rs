@@ -3,7 +3,7 @@
 //! This node reads the backup until the secret has come, which may take minutes. The value is written as if its caller
 //! had brought it, with the rights of the caller.
 
-use std::io::{BufReader, Read};
+use std::io::Read;
 use std::ops::ControlFlow;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -34,8 +34,6 @@ use crate::work::Work;
 
 /// Longest time of a search.
 const SEARCH_TIME: Duration = Duration::from_secs(10 * 60);
-/// Bytes that are read at once.
-const READ_BYTES: usize = 256 << 10;
 
 /// RecoverSecret's answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -212,12 +210,11 @@ pub(crate) type Seen = (Timestamp, Option<Arc<Secret>>, Option<Arc<Version>>);
 
 /// Looks for a secret until it has come, or its caller waits no more.
 pub(crate) fn find(
-    file: impl Read,
+    backup: BackupReader<impl Read>,
     barrier: &Arc<Barrier>,
     is_wanted: impl Fn(&Secret) -> bool,
     waits: &Weak<()>,
 ) -> Result<Seen, BackupError> {
-    let backup = BackupReader::begin(BufReader::with_capacity(READ_BYTES, file))?;
     let at = backup.header().at;
     let (mut found, mut current) = (None::<Arc<Secret>>, None);
     backup.visit(barrier, |key, record| {

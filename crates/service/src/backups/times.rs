@@ -34,10 +34,19 @@ impl Times {
         self.every.is_none() && self.full.is_none()
     }
 
+    /// The interval of increments, if there are any.
+    pub(super) fn of_increments(&self) -> Option<Duration> {
+        self.every.filter(|_| self.full.is_some())
+    }
+
+    /// The next time of day for a full backup after that moment.
+    pub(super) fn next_full(&self, at: Timestamp) -> Option<Timestamp> {
+        Some(self.full.as_ref()?.next_window(at)?.start)
+    }
+
     /// The time of the next backup after one at that moment.
     fn after(&self, at: Timestamp) -> Option<Timestamp> {
-        let by_day = self.full.as_ref().and_then(|schedule| schedule.next_window(at)).map(|window| window.start);
-        by_day.into_iter().chain(self.every.map(|every| at.plus(every))).min()
+        self.next_full(at).into_iter().chain(self.every.map(|every| at.plus(every))).min()
     }
 }
 
@@ -65,18 +74,18 @@ pub(super) fn is_overdue(schedule: &BackupSchedule, progress: Option<&BackupProg
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use state::{BackupFailure, MadeBackup};
 
     use super::*;
 
-    const NOW: Timestamp = Timestamp::from_millis(1_700_000_000_000);
+    pub(in crate::backups) const NOW: Timestamp = Timestamp::from_millis(1_700_000_000_000);
 
-    fn before(minutes: u64) -> Timestamp {
+    pub(in crate::backups) fn before(minutes: u64) -> Timestamp {
         Timestamp::from_millis(NOW.as_millis() - minutes * 60_000)
     }
 
-    fn schedule(every_seconds: Option<u64>, full: Option<&str>) -> BackupSchedule {
+    pub(in crate::backups) fn schedule(every_seconds: Option<u64>, full: Option<&str>) -> BackupSchedule {
         let terms = BackupTerms {
             to: "/backup".into(),
             endpoint: None,

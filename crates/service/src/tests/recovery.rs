@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use state::Secret;
-use storage::backup::BackupWriter;
+use storage::backup::{BackupReader, BackupWriter};
 use storage::log::LogId;
 use storage::{Head, scratch};
 use types::{ErrorCode, NodeId};
@@ -17,7 +17,11 @@ fn backup(world: &World) -> Vec<u8> {
     let last = LogId { term: 1, leader: NodeId(1), index: world.cluster.lock().next_index() };
     let head = Head { last, membership_log_id: None, membership: Vec::new() };
     let keyring = scratch::keyring(world.barrier.cluster());
-    BackupWriter::begin(&world.barrier, keyring, head, world.state(), START).unwrap().flatten().collect()
+    BackupWriter::begin(&world.barrier, keyring, head, &world.state(), None, START).unwrap().flatten().collect()
+}
+
+fn open(backup: &[u8]) -> BackupReader<&[u8]> {
+    BackupReader::begin(backup).unwrap()
 }
 
 fn named(name: &str) -> impl Fn(&Secret) -> bool {
@@ -38,7 +42,7 @@ async fn a_backup_has_the_current_value_of_its_time() {
     world.force_delete("z").await.unwrap();
 
     let waiting = Arc::new(());
-    let found = |name| find(&backup[..], &world.barrier, named(name), &Arc::downgrade(&waiting)).unwrap();
+    let found = |name| find(open(&backup), &world.barrier, named(name), &Arc::downgrade(&waiting)).unwrap();
     for (name, value) in [("db", "two"), ("a", "one"), ("z", "one")] {
         let (at, secret, current) = found(name);
         assert_eq!(at, START);
@@ -57,7 +61,7 @@ async fn a_key_that_is_gone_opens_nothing_of_a_backup() {
     world.create("db", Some("one")).await.unwrap();
     let backup = backup(&world);
     let waiting = Arc::new(());
-    let (_, secret, current) = find(&backup[..], &world.barrier, named("db"), &Arc::downgrade(&waiting)).unwrap();
+    let (_, secret, current) = find(open(&backup), &world.barrier, named("db"), &Arc::downgrade(&waiting)).unwrap();
     let other = World::without_bootstrap();
     let view = other.door.own_view(&other.caller, other.cluster.local_state(), home());
     let refused = saved_value(&secret.unwrap(), &current.unwrap(), &view).unwrap_err();
@@ -65,5 +69,5 @@ async fn a_key_that_is_gone_opens_nothing_of_a_backup() {
 
     drop(waiting);
     let nobody = Arc::downgrade(&Arc::new(()));
-    assert!(find(&backup[..], &world.barrier, named("db"), &nobody).unwrap().1.is_none());
+    assert!(find(open(&backup), &world.barrier, named("db"), &nobody).unwrap().1.is_none());
 }

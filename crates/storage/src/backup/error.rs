@@ -50,6 +50,9 @@ pub enum BackupError {
     /// The header was changed, or the keyring is not the one that the backup was made under.
     #[error("the header of the backup is not authentic")]
     Proof(#[source] OpenError),
+    /// An increment that is read without its full backup, or with another one.
+    #[error("the backup is an increment, and needs the full backup of its cluster at log index {0}")]
+    NeedsFull(u64),
     /// The sealed part is not whole, or not authentic.
     #[error("the content of the backup is refused")]
     Content(#[from] SnapshotError),

@@ -18,9 +18,13 @@
 //! A keyring can be exchanged for another one that holds the same terms; nothing else of the file changes by that.
 //! Formats of records stay readable for good, so every later release opens a backup.
 //!
+//! An *increment* has the same form. Its header names a full backup, and its chunks have the records that differ from
+//! that one (`increment.rs`).
+//!
 //! [`BackupWriter`] makes the pieces of a file, [`BackupReader`] takes a file apart. Neither holds more than one chunk.
 
 mod error;
+mod increment;
 mod reader;
 #[cfg(test)]
 mod tests;
@@ -34,6 +38,7 @@ use state::{Level, Levels, State};
 use types::{ClusterId, Timestamp};
 
 pub use error::BackupError;
+pub use increment::FullBackup;
 pub use reader::{BackupReader, CheckedBackup, Rewrapped};
 pub use writer::BackupWriter;
 
@@ -63,6 +68,8 @@ pub struct BackupHeader {
     pub level: Level,
     /// The log index of the state.
     pub index: u64,
+    /// For an increment, the log index of its full backup.
+    pub since: Option<u64>,
     /// Time when the backup was begun, by the clock of the node that made it.
     pub at: Timestamp,
     /// The barrier terms, with the wraps of that day.
@@ -103,6 +110,7 @@ impl BackupHeader {
             epoch: self.founding.epoch,
             lineage: self.founding.lineage.to_schema(),
             index: self.index,
+            since: self.since,
             at_ms: self.at.to_schema(),
             keyring: keyring.into(),
         }
@@ -138,6 +146,7 @@ impl BackupHeader {
             founding: Founding { epoch: header.epoch, lineage },
             level: InSchema::from_schema(header.level, "BackupHeader.level").map_err(failed)?,
             index: header.index,
+            since: header.since,
             at: Timestamp::from_millis(header.at_ms),
             keyring,
         })

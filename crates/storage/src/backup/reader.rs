@@ -3,17 +3,18 @@
 use std::fmt;
 use std::io::{self, ErrorKind, Read};
 use std::ops::ControlFlow;
-use std::path::Path;
 use std::sync::Arc;
 
 use key_service::{Barrier, Keyring};
-use state::{Record, RecordKey};
+use state::{Record, RecordKey, StateBuilder};
 use types::limits;
 
+use super::increment::{Changes, Merge};
 use super::{BackupError, BackupHeader, BackupSum, HEADER_BYTES, MAGIC, PROOF_BYTES, READABLE, Tally, VERSION};
-use crate::snapshot::{Checked, Received, SnapshotCheck, SnapshotReceiver};
+use crate::snapshot::{Checked, Received, SnapshotCheck, SnapshotError};
 
-/// Reads a backup from its beginning to its end, with one chunk in memory.
+/// Reads a backup from its beginning to its end, with one chunk in memory. An increment is held in memory whole while
+/// its full backup is read.
 ///
 /// # Correctness
 /// Nothing of the file is known to be as it was written before [`Self::next_chunk`] has answered that there is no
@@ -24,6 +25,8 @@ pub struct BackupReader<R> {
     pub(super) proof: Vec<u8>,
     tally: Tally,
     has_ended: bool,
+    /// The full backup of an increment, once it is given.
+    full: Option<Box<Self>>,
 }
 
 /// A backup of which every byte was looked at.
@@ -31,7 +34,7 @@ pub struct BackupReader<R> {
 pub struct CheckedBackup {
     /// Length and hash of the file.
     pub sum: BackupSum,
-    /// The state in the file.
+    /// The records in the file.
     pub content: Checked,
 }
 
@@ -56,7 +59,20 @@ impl<R: Read> BackupReader<R> {
         }
         let header = BackupHeader::decode(framed(&mut source, &mut tally, HEADER_BYTES)?.into())?;
         let proof = framed(&mut source, &mut tally, PROOF_BYTES)?;
-        Ok(Self { source, header, proof, tally, has_ended: false })
+        Ok(Self { source, header, proof, tally, has_ended: false, full: None })
+    }
+
+    /// Gives an increment its full backup, so that both are read as one.
+    ///
+    /// # Errors
+    /// [`BackupError::NeedsFull`] for another backup than the one that the header names.
+    pub fn with_full(self, full: Self) -> Result<Self, BackupError> {
+        let (own, other) = (&self.header, &full.header);
+        let is_of_same_life = (own.cluster, own.founding) == (other.cluster, other.founding);
+        if !is_of_same_life || own.since != Some(other.index) || other.since.is_some() {
+            return Err(BackupError::NeedsFull(own.since.unwrap_or_default()));
+        }
+        Ok(Self { full: Some(Box::new(full)), ..self })
     }
 
     /// The clear part of the backup.
@@ -97,34 +113,61 @@ impl<R: Read> BackupReader<R> {
         }
     }
 
-    /// Reads to the end without opening anything, and answers length and hash of the file.
+    /// Reads to the end without opening anything, the full backup too if it was given. Answers length and hash of the
+    /// file.
     ///
     /// # Errors
     /// [`BackupError`] for a file that is cut or damaged.
     pub fn finish(mut self) -> Result<BackupSum, BackupError> {
         while self.next_chunk()?.is_some() {}
+        self.full.take().map(|full| full.finish()).transpose()?;
         Ok(self.tally.sum())
     }
 
-    /// Opens and decodes everything, and compares the digest of the state. It takes the memory of one chunk.
+    /// Opens and decodes everything in this one file, and compares the digest. It takes the memory of one chunk.
     ///
     /// # Errors
     /// [`BackupError`] names the fault.
     pub fn check(self, barrier: &Arc<Barrier>) -> Result<CheckedBackup, BackupError> {
-        let checked = self.visit(barrier, |_, _| ControlFlow::Continue(()))?;
+        let checked = self.visit_file(barrier, |_, _| ControlFlow::Continue(()))?;
         // Nothing has broken off.
         checked.ok_or(BackupError::Damaged)
     }
 
-    /// Shows the records in the order of their keys until one call breaks off, and answers `None` then. It takes the
-    /// memory of one chunk. Only the cluster can have written a record that is shown, whatever the rest of the file is.
+    /// Shows the records of the state in the order of their keys until one call breaks off, and answers `None` then.
+    /// Only the cluster can have written a record that is shown, whatever the rest of the file is.
     ///
     /// # Errors
     /// [`BackupError`] names the fault.
     pub fn visit(
         mut self,
         barrier: &Arc<Barrier>,
+        each: impl FnMut(RecordKey, Record) -> ControlFlow<()>,
+    ) -> Result<Option<CheckedBackup>, BackupError> {
+        let Some(since) = self.header.since else { return self.visit_full(barrier, each) };
+        let full = self.full.take().ok_or(BackupError::NeedsFull(since))?;
+        let mut changes = Changes::new();
+        let checked = self.visit_file(barrier, |key, record| {
+            changes.insert(key, record);
+            ControlFlow::Continue(())
+        })?;
+        let mut merge = Merge { changes, each };
+        let has_ended = full.visit_full(barrier, |key, record| merge.take(key, record))?.is_some();
+        Ok(checked.filter(|_| has_ended && merge.finish().is_continue()))
+    }
+
+    fn visit_full(
+        self,
+        barrier: &Arc<Barrier>,
         mut each: impl FnMut(RecordKey, Record) -> ControlFlow<()>,
+    ) -> Result<Option<CheckedBackup>, BackupError> {
+        self.visit_file(barrier, |key, record| record.map_or(ControlFlow::Continue(()), |record| each(key, record)))
+    }
+
+    fn visit_file(
+        mut self,
+        barrier: &Arc<Barrier>,
+        mut each: impl FnMut(RecordKey, Option<Record>) -> ControlFlow<()>,
     ) -> Result<Option<CheckedBackup>, BackupError> {
         let snapshot = self.header.proven(barrier, &self.proof)?;
         let mut check = SnapshotCheck::new(barrier.clone(), READABLE, snapshot);
@@ -138,19 +181,18 @@ impl<R: Read> BackupReader<R> {
         Ok(Some(CheckedBackup { sum: self.tally.sum(), content }))
     }
 
-    /// Builds the state. The sealed chunks lie in a file without a name in `spool` meanwhile.
+    /// Builds the state.
     ///
     /// # Errors
     /// [`BackupError`] names the fault.
-    pub fn receive(mut self, barrier: &Arc<Barrier>, spool: &Path) -> Result<Received, BackupError> {
-        let snapshot = self.header.proven(barrier, &self.proof)?;
-        let mut receiver = SnapshotReceiver::new(spool, barrier.clone())?.knowing(READABLE).expecting(snapshot);
-        while let Some(chunk) = self.next_chunk()? {
-            receiver.push(&chunk)?;
-        }
-        let received = receiver.finish()?;
-        self.must_be_of(received.head.last.index)?;
-        Ok(received)
+    pub fn receive(self, barrier: &Arc<Barrier>) -> Result<Received, BackupError> {
+        let (mut builder, mut built) = (StateBuilder::default(), Ok(()));
+        let checked = self.visit(barrier, |key, record| {
+            built = builder.push(key, record);
+            if built.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        })?;
+        let state = built.and_then(|()| builder.finish()).map_err(SnapshotError::from)?;
+        Ok(Received { head: checked.ok_or(BackupError::Damaged)?.content.head, state })
     }
 
     fn must_be_of(&self, index: u64) -> Result<(), BackupError> {

@@ -33,7 +33,18 @@ impl Cluster {
 
     fn writer(&self) -> BackupWriter {
         let (keyring, history) = (self.keyring.clone(), &self.history);
-        BackupWriter::begin(&self.unsealed.barrier, keyring, history.head(), history.state.clone(), AT).unwrap()
+        BackupWriter::begin(&self.unsealed.barrier, keyring, history.head(), &history.state, None, AT).unwrap()
+    }
+
+    /// Goes on with so many commands, and makes an increment.
+    fn increment(&mut self, since: &FullBackup, commands: usize) -> Vec<u8> {
+        self.history.run(commands);
+        let (keyring, head, state) = (self.keyring.clone(), self.history.head(), &self.history.state);
+        BackupWriter::begin(&self.unsealed.barrier, keyring, head, state, Some(since), AT).unwrap().flatten().collect()
+    }
+
+    fn as_full(&self) -> FullBackup {
+        FullBackup { index: self.history.head().last.index, state: self.history.state.clone() }
     }
 
     fn backup(&self) -> Vec<u8> {
@@ -68,9 +79,48 @@ fn a_backup_and_its_keyfile_give_the_state_back() {
         assert_eq!(checked.content.digest, crate::digest(&cluster.history.state));
         let secrets = cluster.history.state.secret_count() as u64;
         assert_eq!(checked.content.count(RecordKind::Secret), secrets);
-        let received = BackupReader::begin(&backup[..]).unwrap().receive(&barrier, cluster.directory.path()).unwrap();
+        let received = BackupReader::begin(&backup[..]).unwrap().receive(&barrier).unwrap();
         assert!(received.state == cluster.history.state && received.head == cluster.history.head());
     }
+}
+
+fn both<'a>(increment: &'a [u8], full: &'a [u8]) -> Result<BackupReader<&'a [u8]>, BackupError> {
+    BackupReader::begin(increment)?.with_full(BackupReader::begin(full)?)
+}
+
+#[test]
+fn each_increment_and_the_full_backup_give_the_state_of_the_increment() {
+    let mut cluster = Cluster::new(600);
+    let (full, since) = (cluster.backup(), cluster.as_full());
+    let barrier = cluster.opened(&full);
+    assert!(cluster.increment(&since, 1).len() < full.len() / 10);
+    for commands in [0, 10, 300, 600] {
+        let increment = cluster.increment(&since, commands);
+        let received = both(&increment, &full).unwrap().receive(&barrier).unwrap();
+        assert!(received.state == cluster.history.state && received.head == cluster.history.head(), "{commands}");
+        assert_eq!(check(&increment, &barrier).unwrap().sum, both(&increment, &full).unwrap().finish().unwrap());
+    }
+    let changes = since.changes_until(&cluster.history.state);
+    assert!(changes.values().any(Option::is_none), "the history has removed no record");
+}
+
+#[test]
+fn an_increment_is_no_state_without_its_own_full_backup_whole() {
+    let mut cluster = Cluster::new(100);
+    let (full, since) = (cluster.backup(), cluster.as_full());
+    let (increment, barrier) = (cluster.increment(&since, 20), cluster.opened(&full));
+    let needs_full = |error| matches!(error, BackupError::NeedsFull(index) if index == since.index);
+    assert!(needs_full(BackupReader::begin(&increment[..]).unwrap().receive(&barrier).unwrap_err()));
+    assert!(needs_full(both(&increment, &cluster.backup()).unwrap_err()));
+    assert!(needs_full(both(&increment, &increment).unwrap_err()));
+    let cut = &full[..full.len() - 1];
+    assert!(matches!(both(&increment, cut).unwrap().receive(&barrier), Err(BackupError::Cut(_))));
+    assert!(matches!(both(&increment, cut).unwrap().finish(), Err(BackupError::Cut(_))));
+
+    // A forger cannot pass it off as a full backup.
+    let reader = BackupReader::begin(&increment[..]).unwrap();
+    let as_full = BackupHeader { since: None, ..reader.header().clone() };
+    assert!(matches!(as_full.proven(&barrier, &reader.proof), Err(BackupError::Proof(_))));
 }
 
 #[test]

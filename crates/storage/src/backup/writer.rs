@@ -7,9 +7,9 @@ use key_service::{Barrier, Keyring};
 use state::State;
 use types::Timestamp;
 
-use super::{BackupError, BackupHeader, BackupSum, Founding, Tally};
+use super::{BackupError, BackupHeader, BackupSum, Founding, FullBackup, Tally};
 use crate::head::Head;
-use crate::snapshot::{Chunks, chunks_of};
+use crate::snapshot::{Chunks, Entries, chunks_of, entries_of};
 
 /// A backup on its way into a file. Each item is the next piece of the file, and takes the work for one chunk.
 pub struct BackupWriter {
@@ -22,7 +22,7 @@ pub struct BackupWriter {
 }
 
 impl BackupWriter {
-    /// Begins the backup of a state.
+    /// Begins the backup of a state: a full one, or an increment to the full backup in `since`.
     ///
     /// The keyring must be that of the state. The barrier may have a newer term meanwhile, which the backup does not
     /// use.
@@ -36,17 +36,22 @@ impl BackupWriter {
         barrier: &Barrier,
         keyring: Keyring,
         head: Head,
-        state: State,
+        state: &State,
+        since: Option<&FullBackup>,
         at: Timestamp,
     ) -> Result<Self, BackupError> {
         let cluster = barrier.cluster();
         let sealing = barrier.up_to(keyring.newest_term()).ok().filter(|_| keyring.cluster() == cluster);
         let sealing = Arc::new(sealing.ok_or(BackupError::OtherKeyring)?);
-        let (founding, level, index) = (Founding::of(&state, cluster), state.level(), head.last.index);
-        let header = BackupHeader { cluster, founding, level, index, at, keyring };
+        let (founding, level, index) = (Founding::of(state, cluster), state.level(), head.last.index);
+        let entries: Entries = match since {
+            Some(full) => Box::new(full.changes_until(state).into_iter()),
+            None => entries_of(state),
+        };
+        let header = BackupHeader { cluster, founding, level, index, since: since.map(|full| full.index), at, keyring };
         let (snapshot, mut tally) = (key_service::random(), Tally::default());
         let front = tally.front(&header, &header.prove(&sealing, &snapshot));
-        let chunks = chunks_of(sealing, snapshot, head, state);
+        let chunks = chunks_of(sealing, snapshot, head, level, entries);
         Ok(Self { header, front: Some(front), chunks: Some(chunks), tally })
     }
 

@@ -48,17 +48,18 @@ impl SnapshotCheck {
         Self { frames, records: RecordReader::default(), digest: StateDigest::default(), counts: BTreeMap::new() }
     }
 
-    /// Takes the next chunk, and shows the records that end in it until one call breaks off.
+    /// Takes the next chunk, and shows the records that end in it until one call breaks off. `None` is a record that is
+    /// gone.
     pub(crate) fn push(
         &mut self,
         chunk: &[u8],
-        mut each: impl FnMut(RecordKey, Record) -> ControlFlow<()>,
+        mut each: impl FnMut(RecordKey, Option<Record>) -> ControlFlow<()>,
     ) -> Result<ControlFlow<()>, SnapshotError> {
         let Some(part) = self.frames.take(chunk)? else { return Ok(ControlFlow::Continue(())) };
         self.records.push(&part);
         while let Some((key, record, bytes)) = self.records.next_stored()? {
             self.digest.add(key, &bytes);
-            *self.counts.entry(key.kind).or_default() += 1;
+            *self.counts.entry(key.kind).or_default() += u64::from(record.is_some());
             if each(key, record).is_break() {
                 return Ok(ControlFlow::Break(()));
             }

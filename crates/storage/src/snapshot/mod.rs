@@ -9,7 +9,8 @@
 //!
 //! Sender and receiver hold one chunk each: the sender reads from an O(1) clone of the state as chunks are asked for,
 //! the receiver writes them, as they came, to a file without a name. A backup (`backup/mod.rs`) has the same chunks in
-//! a file, and `check.rs` looks at them without building a state.
+//! a file, and `check.rs` looks at them without building a state. The increment of a backup has changed records in its
+//! stream, and the digest of that stream in its trailer.
 
 mod check;
 mod error;
@@ -30,7 +31,7 @@ pub use check::Checked;
 pub(crate) use check::SnapshotCheck;
 pub use error::SnapshotError;
 pub use receiver::SnapshotReceiver;
-pub(crate) use sender::chunks_of;
+pub(crate) use sender::{Entries, chunks_of, entries_of};
 pub use sender::{Chunks, SnapshotSource};
 
 use crate::head::Head;

@@ -12,7 +12,7 @@ use types::limits;
 
 use super::frames::{Ends, Frames, decode_frame, expect_count, open_frame};
 use super::records::RecordReader;
-use super::{ID_BYTES, Place, Received, SnapshotError};
+use super::{Place, Received, SnapshotError};
 use crate::digest::digest;
 use crate::schema::snapshot_frame::Kind;
 
@@ -41,13 +41,6 @@ impl SnapshotReceiver {
     #[must_use]
     pub fn knowing(mut self, known: Levels) -> Self {
         self.frames.known = known;
-        self
-    }
-
-    /// Has the receiver refuse every snapshot but the one with that id.
-    #[must_use]
-    pub(crate) fn expecting(mut self, id: [u8; ID_BYTES]) -> Self {
-        self.frames.expect(id);
         self
     }
 

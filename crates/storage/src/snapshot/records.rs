@@ -7,6 +7,9 @@ use super::{RECORD_BYTES, SnapshotError};
 use crate::codec::{DecodeError, decode_exact, decode_record_from};
 use crate::schema as pb;
 
+/// A record with its key and its bytes; `None` for one that is gone.
+type Stored = (RecordKey, Option<Record>, Bytes);
+
 /// Finds the records in their stream.
 #[derive(Default)]
 pub(super) struct RecordReader {
@@ -26,13 +29,16 @@ impl RecordReader {
         self.stream.is_empty()
     }
 
-    /// The next record; none when more of the stream is needed.
+    /// The next record of a whole state; none when more of the stream is needed.
     pub(super) fn next(&mut self) -> Result<Option<(RecordKey, Record)>, SnapshotError> {
-        Ok(self.next_stored()?.map(|(key, record, _)| (key, record)))
+        let number = self.count;
+        let Some((key, record, _)) = self.next_stored()? else { return Ok(None) };
+        let gone = || SnapshotError::DecodeRecord { number, source: DecodeError::Missing("SnapshotRecord.record") };
+        Ok(Some((key, record.ok_or_else(gone)?)))
     }
 
-    /// The same with the bytes of the record.
-    pub(super) fn next_stored(&mut self) -> Result<Option<(RecordKey, Record, Bytes)>, SnapshotError> {
+    /// The next entry of the stream; none when more of the stream is needed.
+    pub(super) fn next_stored(&mut self) -> Result<Option<Stored>, SnapshotError> {
         let Some(bytes) = self.next_bytes()? else { return Ok(None) };
         let read = read_record(bytes).map_err(|source| SnapshotError::DecodeRecord { number: self.count, source })?;
         self.count += 1;
@@ -59,10 +65,11 @@ impl RecordReader {
     }
 }
 
-fn read_record(bytes: Bytes) -> Result<(RecordKey, Record, Bytes), DecodeError> {
+fn read_record(bytes: Bytes) -> Result<Stored, DecodeError> {
     let record: pb::SnapshotRecord = decode_exact(bytes)?;
     let kind = u8::try_from(record.kind).ok().and_then(RecordKind::of_number);
     let kind = kind.ok_or(DecodeError::Invalid("SnapshotRecord.kind"))?;
     let key = RecordKey { kind, id: record.id, part: record.part };
-    Ok((key, decode_record_from(key, record.record.clone())?, record.record))
+    let is_there = !record.record.is_empty();
+    Ok((key, is_there.then(|| decode_record_from(key, record.record.clone())).transpose()?, record.record))
 }

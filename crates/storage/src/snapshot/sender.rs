@@ -17,6 +17,9 @@ use crate::schema::{self as pb, FORMAT};
 /// The chunks of one snapshot, in order. Each call does the work for one chunk and blocks for that long.
 pub type Chunks = Box<dyn Iterator<Item = Vec<u8>> + Send>;
 
+/// Records in the order of their keys. `None` stands for a record that is gone, which only increments of backups have.
+pub(crate) type Entries = Box<dyn Iterator<Item = (RecordKey, Option<Record>)> + Send>;
+
 /// Makes snapshots for peers.
 pub trait SnapshotSource: Send + Sync {
     /// The sealed chunks of `state`, none larger than [`types::limits::SNAPSHOT_CHUNK_BYTES`]. The head travels in the
@@ -26,13 +29,25 @@ pub trait SnapshotSource: Send + Sync {
 
 impl SnapshotSource for Barrier {
     fn chunks(self: Arc<Self>, head: Head, state: State) -> Chunks {
-        chunks_of(self, key_service::random(), head, state)
+        chunks_of(self, key_service::random(), head, state.level(), entries_of(&state))
     }
 }
 
 /// The chunks of the snapshot with that id, which must have been drawn for it.
-pub(crate) fn chunks_of(barrier: Arc<Barrier>, id: [u8; ID_BYTES], head: Head, state: State) -> Chunks {
-    Box::new(Sender::new(barrier, id, head, state))
+pub(crate) fn chunks_of(barrier: Arc<Barrier>, id: [u8; ID_BYTES], head: Head, level: Level, left: Entries) -> Chunks {
+    Box::new(Sender {
+        barrier,
+        place: Place { id, number: 0 },
+        head: Some(head),
+        level,
+        records: Records { left, stream: BytesMut::new(), count: 0 },
+        digest: Some(StateDigest::default()),
+    })
+}
+
+/// All records of a state.
+pub(crate) fn entries_of(state: &State) -> Entries {
+    Box::new(state.records().map(|(key, record)| (key, Some(record))))
 }
 
 struct Sender {
@@ -47,17 +62,6 @@ struct Sender {
 }
 
 impl Sender {
-    fn new(barrier: Arc<Barrier>, id: [u8; ID_BYTES], head: Head, state: State) -> Self {
-        Self {
-            barrier,
-            place: Place { id, number: 0 },
-            head: Some(head),
-            level: state.level(),
-            records: Records { left: Box::new(state.records()), stream: BytesMut::new(), count: 0 },
-            digest: Some(StateDigest::default()),
-        }
-    }
-
     fn next_frame(&mut self) -> Option<Kind> {
         if let Some(head) = self.head.take() {
             return Some(Kind::Header(pb::SnapshotHeader {
@@ -93,7 +97,7 @@ impl Iterator for Sender {
 
 /// The stream of a state's records.
 struct Records {
-    left: Box<dyn Iterator<Item = (RecordKey, Record)> + Send>,
+    left: Entries,
     /// Bytes that are in no chunk yet.
     stream: BytesMut,
     count: u64,
@@ -104,7 +108,7 @@ impl Records {
     fn next_part(&mut self, digest: &mut StateDigest) -> Option<Bytes> {
         while self.stream.len() < STREAM_BYTES {
             let Some((key, record)) = self.left.next() else { break };
-            let record = encode_record(&record);
+            let record = record.as_ref().map(encode_record).unwrap_or_default();
             digest.add(key, &record);
             push(&mut self.stream, key, record);
             self.count += 1;
