@@ -18,6 +18,7 @@ use types::NodeId;
 
 use crate::checkpoint::{Builder, Checkpoints};
 use crate::config::Custody;
+use crate::digests::Digests;
 use crate::level::DataLevel;
 use crate::raft_types::{
     Applied, Config, LogId, Node, SealedCommand, Snapshot, SnapshotMeta, SnapshotState, StoredMembership,
@@ -60,6 +61,7 @@ pub(crate) struct Publisher {
     applied: watch::Sender<u64>,
     /// [`Published::access_index`]. Its watchers wake only when identity, policy or keys have changed.
     access: watch::Sender<u64>,
+    pub(crate) digests: Arc<Digests>,
     /// Tests hold a state back, so that it falls behind the log.
     #[cfg(test)]
     pub(crate) held: watch::Sender<bool>,
@@ -72,6 +74,7 @@ impl Publisher {
             current,
             applied: watch::Sender::new(applied_index),
             access: watch::Sender::new(applied_index),
+            digests: Arc::default(),
             #[cfg(test)]
             held: watch::Sender::new(false),
         }
@@ -202,6 +205,7 @@ impl StateMachine {
     async fn apply_command(&mut self, index: u64, command: &SealedCommand) -> io::Result<Applied> {
         let envelope = self.codec.open_command(&command.0).map_err(io::Error::other)?;
         let (proposal, revision, level) = (envelope.proposal.id, revision_of(&self.state), self.state.level());
+        let before = self.state.time();
         // A broken invariant stops the node. Without this it would end a task of openraft's, unnoticed until the next
         // entry; what the state looks like afterwards is never published.
         let applied = panic::catch_unwind(AssertUnwindSafe(|| self.state.apply(index, envelope)));
@@ -215,6 +219,7 @@ impl StateMachine {
             // The same holds for the level: a program that does not know it must see that before it reads an entry.
             self.note_level(self.state.level()).await?;
         }
+        self.publisher.digests.applied(index, before, &self.state);
         Ok(Applied { proposal, outcome })
     }
 

@@ -34,7 +34,7 @@ use crate::raft_types::{Member, Raft, ServerMetrics};
 use crate::round_trips::{self, RoundTrips};
 use crate::trail::TrailSource;
 use crate::transfer::TransferError;
-use crate::{forget, former, peer_trust, purge, standing, status, trail, upgrade};
+use crate::{digests, forget, former, peer_trust, purge, standing, status, trail, upgrade};
 
 /// Time that a node waits to catch up with the cluster before it looks whether it is stopping.
 const CATCH_UP_ATTEMPT: Duration = Duration::from_secs(1);
@@ -263,6 +263,7 @@ impl Replica {
         tokio::spawn(quorum::watch(Arc::downgrade(&inner)));
         tokio::spawn(round_trips::run(Arc::downgrade(&inner)));
         tokio::spawn(upgrade::run(Arc::downgrade(&inner)));
+        tokio::spawn(digests::run(Arc::downgrade(&inner), inner.publisher.digests.clone()));
         tokio::spawn(trail::lead_with_trail(Arc::downgrade(&inner)));
         tokio::spawn(former::run(Arc::downgrade(&inner)));
         tokio::spawn(peer_trust::run(Arc::downgrade(&inner)));

@@ -9,6 +9,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 use proto::raft::v1 as pb;
 use types::NodeId;
 
+use crate::digests::HourlyDigest;
 use crate::level::LevelReport;
 use crate::network::{PeerClient, Traffic};
 use crate::raft_types::{LogId, ServerMetrics};
@@ -57,6 +58,8 @@ pub struct LocalStatus {
     pub quorum: bool,
     /// The levels of its program and its data.
     pub levels: LevelReport,
+    /// The last digest for the comparison with other members.
+    pub digest: Option<HourlyDigest>,
 }
 
 /// The status of a peer, as the peer reports it.
@@ -197,6 +200,7 @@ impl Inner {
             leader: metrics.current_leader.filter(|_| quorum),
             quorum,
             levels: self.level_report(),
+            digest: self.publisher.digests.last(),
         }
     }
 

@@ -3,7 +3,7 @@
 //! While members run different releases, the cluster keeps the level of the older one, so that each member can go back.
 //! The leader raises the level once all members know the next one and none of them was started within a day. A member
 //! that is away counts by its last word to this leader. `hold` has the level stay, `finalize` raises it at once, and
-//! `revert` takes one level back.
+//! `revert` takes one level back. The level does not rise while members have different states (`digests.rs`).
 //!
 //! # The day, and the hold
 //! The first level has no place in the state for a date or a wish. So each member counts the day for itself, from the
@@ -30,6 +30,7 @@ use proto::raft::v1 as pb;
 use state::{Command, Level, Levels, Refusal, SetLevel, Touch};
 use types::{ApiError, NodeId};
 
+use crate::digests::HourlyDigest;
 use crate::holdings::CompactionError;
 use crate::level::LevelReport;
 use crate::propose::ProposeError;
@@ -78,6 +79,8 @@ pub struct NodeLevels {
     pub version: String,
     /// The member's word about levels.
     pub report: LevelReport,
+    /// The member's last digest.
+    pub digest: Option<HourlyDigest>,
 }
 
 impl UpgradeStatus {
@@ -91,11 +94,26 @@ impl UpgradeStatus {
         let next = self.level.next();
         let all_can = self.nodes.values().all(|node| node.as_ref().is_ok_and(|node| node.report.known.has(next)));
         let steady = self.known().map(|node| node.report.steady).min()?;
-        (all_can && !self.held).then(|| STEADY_TIME.saturating_sub(steady))
+        (all_can && !self.held && self.must_agree().is_ok()).then(|| STEADY_TIME.saturating_sub(steady))
     }
 
     fn known(&self) -> impl Iterator<Item = &NodeLevels> {
         self.nodes.values().filter_map(|node| node.as_ref().ok())
+    }
+
+    /// Refuses a rise while two members have different states: the new release may be the cause.
+    fn must_agree(&self) -> Result<(), UpgradeError> {
+        let digests = || self.nodes.iter().filter_map(|(id, node)| Some((id, node.as_ref().ok()?.digest?)));
+        for (one, digest) in digests() {
+            if let Some((other, _)) = digests().find(|(_, other)| digest.contradicts(*other)) {
+                return Err(UpgradeError::NotAllowed(format!(
+                    "nodes {one} and {other} have different states at log index {}. `conclave cluster digest` shows \
+                     which node stands alone: replace it. Nothing was changed",
+                    digest.index
+                )));
+            }
+        }
+        Ok(())
     }
 
     /// Refuses a level that a member does not know, or may not know.
@@ -103,7 +121,7 @@ impl UpgradeStatus {
         for (id, node) in &self.nodes {
             let why = match node {
                 Ok(NodeLevels { report, .. }) if report.known.has(level) => continue,
-                Ok(NodeLevels { version, report }) => {
+                Ok(NodeLevels { version, report, .. }) => {
                     format!("node {id} runs conclave {version}, which knows {} and not level {level}", report.known)
                 }
                 Err(why) => format!(
@@ -136,6 +154,7 @@ impl Replica {
                 return Ok(self.inner.noted_everywhere(newest).await);
             }
             status.must_all_know(newest)?;
+            status.must_agree()?;
             let rise = SetLevel { from: status.level, to: status.level.next(), held: false };
             self.inner.set_level(rise, deadline).await?;
         }
@@ -264,15 +283,16 @@ impl Inner {
             told.clear();
             return;
         }
-        let nodes = self.upgrade_status().await.nodes;
+        let status = self.upgrade_status().await;
+        let nodes = &status.nodes;
         told.retain(|id, _| nodes.contains_key(id));
-        for (id, node) in &nodes {
+        for (id, node) in nodes {
             if let Ok(NodeLevels { report, .. }) = node {
                 told.insert(*id, Told { known: report.known, steady: report.steady, at: Instant::now() });
             }
         }
         let all_can = nodes.keys().all(|id| told.get(id).is_some_and(|told| told.can_take(level.next(), steady_time)));
-        if !all_can || state.level_is_held() {
+        if !all_can || state.level_is_held() || status.must_agree().is_err() {
             return;
         }
         let rise = SetLevel { from: level, to: level.next(), held: false };
@@ -313,13 +333,14 @@ impl Inner {
 
     async fn levels_of(&self, id: NodeId) -> Result<NodeLevels, String> {
         if id == self.id {
-            return Ok(NodeLevels { version: self.version.to_owned(), report: self.level_report() });
+            let digest = self.publisher.digests.last();
+            return Ok(NodeLevels { version: self.version.to_owned(), report: self.level_report(), digest });
         }
         let peer = self.peer_status_of(id).await.map_err(|error| error.to_string())?;
         if peer.sealed {
             return Err(format!("node {id} is sealed"));
         }
-        Ok(NodeLevels { version: peer.version, report: peer.status.levels })
+        Ok(NodeLevels { version: peer.version, report: peer.status.levels, digest: peer.status.digest })
     }
 
     /// Waits until every member that answers has written a level down, but not for ever.
@@ -381,7 +402,7 @@ mod tests {
             in_files: Level(2),
             steady: Duration::from_hours(hours),
         };
-        Ok(NodeLevels { version: "0.9.1".to_owned(), report })
+        Ok(NodeLevels { version: "0.9.1".to_owned(), report, digest: None })
     }
 
     fn status<const N: usize>(nodes: [Result<NodeLevels, String>; N]) -> UpgradeStatus {

@@ -15,6 +15,7 @@ use proto::raft::v1 as pb;
 use types::{NodeId, Timestamp};
 
 use crate::data_dir::DataId;
+use crate::digests::HourlyDigest;
 use crate::level::LevelReport;
 use crate::raft_types::{Config, Entry, LeaderId, LogId, Member, Membership, Node, SealedCommand, Vote};
 use crate::status::{LocalStatus, PeerStatus, Role};
@@ -307,6 +308,9 @@ pub(crate) fn status_to(status: &LocalStatus, version: &str, data: DataId) -> pb
         ..Default::default()
     };
     status.levels.write(&mut response);
+    if let Some(digest) = status.digest {
+        digest.write(&mut response);
+    }
     response
 }
 
@@ -331,6 +335,7 @@ pub(crate) fn status_from(response: pb::LocalStatusResponse) -> Result<PeerStatu
         leader: known(response.leader),
         quorum: response.quorum,
         levels: LevelReport::read(&response),
+        digest: HourlyDigest::read(&response),
     };
     Ok(PeerStatus { status, version: response.version, sealed: response.sealed })
 }
@@ -459,8 +464,9 @@ mod tests {
             let quorum = leader.is_some();
             let levels = LevelReport::read(&pb::LocalStatusResponse { newest_level: 3, ..Default::default() });
             let (last_log, committed, applied, checkpoint) = (9, 8, 8, 5);
+            let digest = quorum.then_some(HourlyDigest { index: 4, digest: [3; 32] });
             let status =
-                LocalStatus { role, term: 7, last_log, committed, applied, checkpoint, leader, quorum, levels };
+                LocalStatus { role, term: 7, last_log, committed, applied, checkpoint, leader, quorum, levels, digest };
             let received = status_from(status_to(&status, "1.2.3", DataId([9; 16]))).unwrap();
             assert_eq!(received, PeerStatus { status, version: "1.2.3".to_owned(), sealed: false });
         }

@@ -8,8 +8,9 @@ use types::NodeId;
 
 use super::harness::{Cluster, FAST, LIMIT, bootstrap, member, proposal};
 use super::membership::until;
+use crate::boots::lock;
 use crate::replica::Tuning;
-use crate::{DataDirError, MembershipError, Replica, StartError, UpgradeError, UpgradeStatus};
+use crate::{DataDirError, HourlyDigest, MembershipError, Replica, StartError, UpgradeError, UpgradeStatus};
 
 const SECOND: Level = Level(2);
 
@@ -107,4 +108,32 @@ async fn a_program_that_is_given_a_level_that_it_does_not_know_ends_and_says_so(
     replace_program(&mut cluster, 3, Levels::KNOWN).await;
     until_all_have(&cluster, SECOND).await;
     cluster.converge().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn members_compare_their_states_each_hour_and_a_difference_keeps_the_level() {
+    let cluster = upgraded().await;
+    let (nodes, today) = (cluster.all(), cluster.write(1, "today").await.index);
+    (1..=3).for_each(|id| cluster.set_days_ahead(id, 1));
+    cluster.write(1, "tomorrow").await;
+    let digest = |node: &Replica| node.status().digest.filter(|digest| digest.index > today);
+    until("a digest of tomorrow everywhere", || nodes.iter().all(|node| digest(node).is_some())).await;
+    let right = digest(&nodes[0]).unwrap();
+    assert!(nodes.iter().all(|node| digest(node) == Some(right)));
+
+    let tell = async |digest, differing: &[NodeId]| {
+        *lock(&cluster.node(3).inner.publisher.digests.last) = Some(digest);
+        let node = cluster.node(1);
+        // A peer may answer too late for one comparison.
+        while !node.differing_members().iter().eq(differing) {
+            node.inner.compare_digests().await;
+        }
+    };
+    tell(HourlyDigest { digest: [0; 32], ..right }, &[NodeId(3)]).await;
+    let said = refused(cluster.node(1).finalize_upgrade().await);
+    assert!(said.starts_with("nodes 1 and 3 have different states"), "{said}");
+    assert_eq!(look_of_leader(&cluster).await.local_state().state.level(), Level::FIRST);
+
+    tell(right, &[]).await;
+    assert_eq!(cluster.node(1).finalize_upgrade().await.unwrap().level, SECOND);
 }
