@@ -95,7 +95,7 @@ fn state_in(backup: &Path, keyfile: &Path) -> Result<State> {
 }
 
 /// The files in a directory with that end of their names.
-fn files(directory: &Path, end: &str) -> Result<Vec<PathBuf>> {
+pub(crate) fn files(directory: &Path, end: &str) -> Result<Vec<PathBuf>> {
     let files = fs::read_dir(directory)?.map(|entry| Ok(entry?.path())).collect::<Result<Vec<_>>>()?;
     Ok(files.into_iter().filter(|path| path.extension().is_some_and(|extension| extension == end)).collect())
 }

@@ -14,6 +14,8 @@ use tempfile::TempDir;
 use testkit::{Cluster, PATIENCE, SignedClient, until};
 
 use self::node::Restored;
+use crate::backup::files;
+use crate::bulk;
 use crate::certificates::count;
 use crate::rollback::{Running, server};
 
@@ -23,6 +25,10 @@ const USERS: usize = 4;
 const KILLS: usize = 3;
 /// A restore that is killed dies before that time.
 const KILLED_MS: u64 = 400;
+/// Large secrets, beside which an increment is small.
+const LARGE: usize = 20;
+/// Least time between two scheduled backups.
+const SHORTEST_INTERVAL: Duration = Duration::from_mins(1);
 const NAME: &str = "restore/db";
 /// The page whose steps are followed.
 const GUIDE: &str = "deploy/backups.md";
@@ -203,6 +209,55 @@ fn old_nodes_end(cluster: &Cluster, node: &Restored<'_>) {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_increment_brings_back_what_came_after_its_full_backup() {
+    let mut cluster = Cluster::start(1).unwrap();
+    let place = TempDir::with_prefix("conclave-backups-").unwrap();
+    let run = |line: &[&str], stdin: &str| cluster.conclave(line).stdin(stdin).run().unwrap().success().unwrap();
+    bulk::write(&cluster, LARGE, None).await.unwrap();
+    run(&["secret", "create", NAME], "one");
+    run(&["secret", "create", "restore/gone"], "one");
+    // The next full backup is on a leap day.
+    let schedule = ["backup", "schedule", "set", "--full", "cron(0 2 29 2 ? *)", "--every", "1m", "--to"];
+    cluster.conclave(schedule).args([place.path()]).run().unwrap().success().unwrap();
+    let made = |is_increment: bool| {
+        until("a scheduled backup", SHORTEST_INTERVAL + PATIENCE, || {
+            let mut files = files(place.path(), "backup")?.into_iter();
+            Ok(files.find(|file| file.to_string_lossy().contains("-since-") == is_increment))
+        })
+        .unwrap()
+    };
+    let full = made(false);
+    run(&["secret", "put", NAME], "two");
+    run(&["secret", "delete", "restore/gone", "--force", "--yes"], "");
+    let increment = made(true);
+    let bytes = |file: &Path| fs::metadata(file).unwrap().len();
+    assert!(bytes(&increment) < bytes(&full) / 10);
+
+    let then = Timestamp::now().to_string();
+    run(&["secret", "put", NAME], "three");
+    run(&["secret", "recover", NAME, "--at", &then], "");
+    assert_eq!(run(&["secret", "get", NAME], "").trim_end(), "two");
+    cluster.terminate().unwrap();
+
+    let mut node = Restored::new(&cluster);
+    let check = cluster.conclave(["backup", "check", "--keyfile"]).args([&node.keyfile(), &increment]);
+    let said = check.run().unwrap().success().unwrap();
+    assert!(said.contains(&format!("digest right; {} secrets", LARGE + 1)), "{said}");
+    let aside = place.path().join("aside");
+    fs::rename(&full, &aside).unwrap();
+    for refused in [check.run().unwrap(), node.restore(place.path(), &node.keyfile()).run().unwrap()] {
+        let needs = format!("needs {} beside it", full.file_name().unwrap().display());
+        assert!(refused.code == Some(1) && refused.stderr.contains(&needs), "{refused:?}");
+    }
+    fs::rename(&aside, &full).unwrap();
+    node.restore(place.path(), &node.keyfile()).run().unwrap().success().unwrap();
+    node.start();
+    assert_eq!(get(&node, NAME), "two");
+    assert_eq!(node.conclave(["secret", "get", "restore/gone"]).run().unwrap().code, Some(4));
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_clone_leaves_its_cluster_alone_and_one_secret_comes_back_by_itself() {
     let cluster = Cluster::start(1).unwrap();
     let place = TempDir::with_prefix("conclave-backups-").unwrap();
@@ -213,11 +268,7 @@ async fn a_clone_leaves_its_cluster_alone_and_one_secret_comes_back_by_itself() 
     run(&["secret", "create", NAME, "--description", "the main one"], "one");
     let schedule = ["backup", "schedule", "set", "--every", "1m", "--to"];
     cluster.conclave(schedule).args([place.path()]).run().unwrap().success().unwrap();
-    let files = || -> Vec<PathBuf> {
-        let entries = fs::read_dir(place.path()).unwrap().map(|entry| entry.unwrap().path());
-        entries.filter(|path| path.extension().is_some_and(|extension| extension == "backup")).collect()
-    };
-    let file = until("a scheduled backup", PATIENCE, || Ok(files().pop())).unwrap();
+    let file = until("a scheduled backup", PATIENCE, || Ok(files(place.path(), "backup")?.pop())).unwrap();
     let then = Timestamp::now().to_string();
 
     // It was overwritten, and then deleted for good.

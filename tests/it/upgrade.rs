@@ -1,5 +1,7 @@
 //! Nodes are upgraded one after the other and can go back, while clients read and write.
 
+mod changes;
+
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -154,12 +156,14 @@ async fn a_cluster_is_upgraded_node_by_node_and_goes_back_while_clients_go_on() 
     let binary = cluster.provision().binary().to_owned();
     let (old, new) =
         (Release { binary: &binary, settings: &BEFORE_LEVELS }, Release { binary: &binary, settings: &[] });
-    let clients = Clients::start(&cluster).await;
     let ids = cluster.ids().unwrap();
     let last = ids[2];
+    new.replace(&cluster, ids[0]).await;
+    changes::leave_equal_states(&cluster).await.unwrap();
 
     // Up, back, and up again.
-    for (release, id) in [(new, ids[0]), (new, ids[1]), (old, ids[0]), (new, ids[0])] {
+    let clients = Clients::start(&cluster).await;
+    for (release, id) in [(new, ids[1]), (old, ids[0]), (new, ids[0])] {
         release.replace(&cluster, id).await;
         clients.go_on().await;
     }
@@ -204,8 +208,10 @@ async fn the_previous_release_is_upgraded_and_put_back_while_clients_go_on() {
     let old = Release { binary: &previous, settings: &[] };
     let new = Release { binary: provision.binary(), settings: &[] };
     let cluster = Cluster::start_build(&previous, 3, &[]).unwrap();
-    let clients = Clients::start(&cluster).await;
     let ids = cluster.ids().unwrap();
+    new.replace(&cluster, ids[0]).await;
+    changes::leave_equal_states(&cluster).await.unwrap();
+    let clients = Clients::start(&cluster).await;
     for release in [new, old, new] {
         for id in &ids {
             release.replace(&cluster, *id).await;
