@@ -21,7 +21,7 @@ use crate::caller::{Answer, Caller, Credential};
 use crate::key_uses::KeyUses;
 use crate::reach::Reach;
 use crate::reads::{Relaxation, RelaxedReads, consistency};
-use crate::record::{OpenRecord, Recorder, Recording, Shown};
+use crate::record::{IS_AUDITED, OpenRecord, Recorder, Recording, Shown};
 use crate::replicated::Replicated;
 use crate::rotation_functions::{RegisteredFunctions, RotationFunctions};
 use crate::rotations::Counters;
@@ -483,7 +483,7 @@ impl<R: Replicated> Door<R> {
 
     /// Has a request written down before its caller is proved, if this node knows the credential.
     fn begin(&self, caller: &Caller, asked: &mut dyn Passing, record: &mut OpenRecord<'_>) {
-        if self.recording.trail.has_beginnings() && self.knows(caller) {
+        if IS_AUDITED && self.recording.trail.has_beginnings() && self.knows(caller) {
             asked.show(record);
             record.begin(self.authenticator.claimed(&caller.credential, &self.replicated.local_state().state));
         }

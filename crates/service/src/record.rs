@@ -48,6 +48,8 @@ use members::Parameters;
 pub use recording::TurnedAway;
 pub(crate) use recording::{Recording, VersionEvent, keep};
 
+/// False in the build that `cargo xtask bench audit-cost` compares with.
+pub(crate) const IS_AUDITED: bool = !cfg!(feature = "unsafe-without-audit");
 /// Name of a denial in CloudTrail.
 const ACCESS_DENIED: &str = "AccessDenied";
 /// Type of secrets.
@@ -254,7 +256,9 @@ impl<'a> OpenRecord<'a> {
     /// Keeps the members of the request that may be shown, before it is parsed.
     pub(crate) fn asked(&mut self, operation: &'static Operation, input: &mut dyn Input) {
         self.operation = Some(operation);
-        self.parameters = Parameters::of(operation.request, input);
+        if IS_AUDITED {
+            self.parameters = Parameters::of(operation.request, input);
+        }
     }
 
     /// Tells whether the answer of a read may hold a secret. Reads that are not named here wait for the records of
@@ -299,6 +303,9 @@ impl<'a> OpenRecord<'a> {
 
     /// Keeps the parts of the answer that may be shown.
     pub(crate) fn answered(&mut self, output: &dyn Output, applied_index: u64) {
+        if !IS_AUDITED {
+            return;
+        }
         let (service, name) = self.event();
         self.applied_index = Some(applied_index);
         self.answered = Answered::of(service, output, !is_read_only(name) || name.starts_with("AssumeRole"));
@@ -364,6 +371,9 @@ impl<'a> OpenRecord<'a> {
             ending,
             duration: self.caller.arrived.elapsed(),
         });
+        if !IS_AUDITED {
+            return Vec::new();
+        }
         let failure = match ending {
             Ending::Abandoned => Some(Failure { code: ABANDONED.to_owned(), message: ABANDONED_TEXT.to_owned() }),
             _ => error.map(|error| failure(error.code.aws_name(), &error.message)),

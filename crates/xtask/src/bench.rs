@@ -30,9 +30,9 @@ pub(crate) struct BenchArgs {
     /// name in the first place measures something else: `failover` the loss of leaders, `network` a bad network,
     /// `budget` the effect of the most expensive requests on others and the memory that strangers can take, `growth`
     /// the processor time of each operation with ten times the data, `stored` the memory and disk that policies and
-    /// deleted secrets take, `audit` lookups in a long audit trail, `watch` the cost of watches, `backup` that of
-    /// backups, `scale` many secrets, `sessions` gets with a session token, `crypto` encryption and reads under a
-    /// customer's key, `policies` reads by a user with policies.
+    /// deleted secrets take, `audit` lookups in a long audit trail, `audit-cost` the load against a build without that
+    /// trail, `watch` the cost of watches, `backup` that of backups, `scale` many secrets, `sessions` gets with a
+    /// session token, `crypto` encryption and reads under a customer's key, `policies` reads by a user with policies.
     #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
     options: Vec<OsString>,
 }
@@ -48,6 +48,7 @@ impl BenchArgs {
 pub(crate) fn run(args: &BenchArgs) -> Result<()> {
     match args.options.split_first() {
         Some((first, options)) if first == audit::NAME => audit::run(options),
+        Some((first, options)) if first == audit::COST => load(&BenchArgs { options: audit::against(options)? }),
         Some((first, options)) if first == failover::NAME => failover::run(options),
         Some((first, options)) if first == node::BUDGET => node::run(node::BUDGET, options),
         Some((first, options)) if first == node::GROWTH => node::run(node::GROWTH, options),

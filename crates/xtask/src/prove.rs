@@ -53,7 +53,7 @@ pub(crate) fn run(args: &ProveArgs) -> Result<()> {
 
 /// Runs the seeded runs against a binary with `feature`: one of them must find a violation, and nothing else.
 fn linearizability(feature: &str, fault: Option<&str>) -> Result<()> {
-    let binary = unsafe_binary(feature)?;
+    let binary = unsafe_binary(feature, "dev")?;
     let test = Step::cargo("linearizability").args(["test", "--package", "tests", "--locked"]);
     let test = test.args(["--features", "tests/clusters", "--test", "it"]);
     test.clone().args(["--no-run"]).run()?;
@@ -78,12 +78,13 @@ fn linearizability(feature: &str, fault: Option<&str>) -> Result<()> {
 
 /// Builds the binary with `feature` beside the others. The usual place keeps the usual binary: a test that is started
 /// meanwhile must not get this one.
-fn unsafe_binary(feature: &str) -> Result<PathBuf> {
+pub(crate) fn unsafe_binary(feature: &str, profile: &str) -> Result<PathBuf> {
     let directory = target()?.join("prove");
     std::fs::create_dir_all(&directory)?;
     let binary = directory.join(Path::new(feature).file_name().unwrap_or_default());
     Step::cargo("unsafe build")
-        .args(["rustc", "--package", "conclave", "--bin", "conclave", "--locked", "--features", feature, "--"])
+        .args(["rustc", "--package", "conclave", "--bin", "conclave", "--locked", "--profile", profile])
+        .args(["--features", feature, "--"])
         .args([format!("--emit=link={}", binary.display())])
         .run()?;
     ensure!(binary.is_file(), "unsafe build: there is no {}", binary.display());

@@ -13,7 +13,7 @@ use types::{AccountId, ApiError, Namespace, NodeId, Region, SecretArn, Timestamp
 
 use super::members::Members;
 use super::strangers::Strangers;
-use super::{Recorder, failure, is_read_only, made, shortened};
+use super::{IS_AUDITED, Recorder, failure, is_read_only, made, shortened};
 use crate::authorize::Action;
 use crate::caller::{Caller, Credential};
 use crate::door::Door;
@@ -88,6 +88,9 @@ impl Recording {
         regions: &[Region],
         state: impl Fn() -> Arc<Published> + Send + Sync + 'static,
     ) -> Self {
+        if !IS_AUDITED {
+            tracing::error!("this is a build for a measurement, which writes no audit records of requests");
+        }
         let global = regions.iter().find(|region| region.as_str() == GLOBAL_REGION).or(regions.first());
         Self {
             recorder,
