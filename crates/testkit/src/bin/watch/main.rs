@@ -5,13 +5,15 @@
 //! slows both. Then all watch one secret. The time from the beginning of a put until each watcher knows is shown beside
 //! the time of such a put without watchers.
 
+mod behind;
+
 use std::io::Write;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
-use clap::Parser;
+use clap::{Parser, Subcommand};
 use proto::secrets::v1::secrets_client::SecretsClient;
 use proto::secrets::v1::watch_secrets_response::Event;
 use proto::secrets::v1::{WatchSecretsRequest, WatchSecretsResponse};
@@ -36,6 +38,8 @@ const TOLD_BAR: f64 = 250.0;
 #[derive(Clone, Debug, Parser)]
 #[command(name = "cargo xtask bench watch")]
 struct Args {
+    #[command(subcommand)]
+    other: Option<Other>,
     /// Watchers.
     #[arg(long, default_value_t = 1_000, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     watchers: u32,
@@ -53,6 +57,12 @@ struct Args {
     changes: u32,
 }
 
+#[derive(Clone, Copy, Debug, Subcommand)]
+enum Other {
+    /// Shows what watchers get that are far behind.
+    Behind,
+}
+
 #[tokio::main]
 async fn main() -> Result<()> {
     let args = Args::parse();
@@ -63,6 +73,9 @@ async fn main() -> Result<()> {
 }
 
 async fn run(args: &Args) -> Result<()> {
+    if let Some(Other::Behind) = args.other {
+        return Box::pin(behind::run()).await;
+    }
     ensure!(args.clients <= args.watchers, "--clients is more than --watchers: each client needs a secret");
     // Each watcher needs a socket here.
     let maximum = getrlimit(Resource::Nofile).maximum;

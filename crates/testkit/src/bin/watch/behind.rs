@@ -1,0 +1,146 @@
+//! Watchers that are far behind: `cargo xtask bench watch behind`.
+
+use std::collections::BTreeSet;
+use std::io::Write;
+use std::ops::Range;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use proto::secrets::v1::WatchSecretsRequest;
+use proto::secrets::v1::watch_secrets_response::Event;
+use serde_json::json;
+use testkit::Cluster;
+use testkit::calls::{Call, fill};
+use testkit::process::resident;
+use tokio::time::sleep;
+use types::limits;
+use uuid::Uuid;
+
+use super::{NODES, name, next};
+
+const SECRETS: u32 = 10_000;
+/// Secrets that change while nobody watches.
+const CHANGED: u32 = 1_000;
+/// Changes of the secret of a slow watcher.
+const FLOOD: u32 = 100_000;
+/// Pause of that watcher between two events, while the changes go on.
+const SLOW: Duration = Duration::from_secs(1);
+const LAST: &str = "the last change";
+
+/// The events of a watch up to `Synced`.
+#[derive(Default)]
+struct Told {
+    changed: Vec<String>,
+    resets: usize,
+}
+
+pub(super) async fn run() -> Result<()> {
+    let cluster = Cluster::start(NODES)?;
+    call(&cluster, 0..SECRETS, create).await?;
+    let mut request = WatchSecretsRequest { name_prefixes: vec!["watch/".to_owned()], ..Default::default() };
+    catch_up(&cluster, &mut request).await?;
+
+    call(&cluster, 0..CHANGED, put).await?;
+    cluster.conclave(["cluster", "snapshot"]).run()?.success()?;
+    let ids = cluster.ids()?;
+    cluster.kill_9(&ids)?;
+    cluster.restart_all(&ids)?;
+    cluster.settled().await?;
+    let Told { changed, resets } = catch_up(&cluster, &mut request).await?;
+    let events = changed.len();
+    say(format_args!("{CHANGED} of {SECRETS} secrets changed, all nodes restarted: {events} events, {resets} resets"))?;
+
+    let deletions = u32::try_from(limits::GONE_SECRETS)? + 1;
+    call(&cluster, SECRETS..SECRETS + deletions, create).await?;
+    call(&cluster, SECRETS..SECRETS + deletions, delete).await?;
+    let Told { changed, resets } = catch_up(&cluster, &mut request).await?;
+    let is_all = changed.into_iter().collect::<BTreeSet<_>>() == (0..SECRETS).map(name).collect();
+    ensure!(is_all, "after a reset the watcher does not know exactly the secrets that are there");
+    say(format_args!("{deletions} deletions later: {resets} resets, then the {SECRETS} secrets that are there"))?;
+    drop(cluster);
+    slow_watcher().await
+}
+
+/// A watcher takes one event a second while its secret changes all the time.
+async fn slow_watcher() -> Result<()> {
+    let cluster = Cluster::start(1)?;
+    let pid = cluster.node(1)?.pid;
+    call(&cluster, 0..1, create).await?;
+    let flood = async || -> Result<f64> {
+        let before = resident(pid)?;
+        call(&cluster, 0..FLOOD, |number| describe(&number.to_string())).await?;
+        Ok((resident(pid)? as f64 - before as f64) / 1e6)
+    };
+    // The first flood fills the caches of the node.
+    flood().await?;
+    let alone = flood().await?;
+
+    let request = WatchSecretsRequest { secret_ids: vec![name(0)], include_metadata_changes: true, ..Default::default() };
+    let mut stream = cluster.secrets(1)?.watch_secrets(request).await?.into_inner();
+    let mut flood = Box::pin(flood());
+    let watched = loop {
+        tokio::select! {
+            grown = &mut flood => break grown?,
+            () = sleep(SLOW) => drop(next(&mut stream).await?),
+        }
+    };
+    call(&cluster, 0..1, |_| describe(LAST)).await?;
+    let mut events = 1;
+    while !is_last(&next(&mut stream).await?) {
+        events += 1;
+    }
+    say(format_args!(
+        "{FLOOD} changes of one secret: the node grew by {watched:.1} MB with a slow watcher, and by {alone:.1} MB \
+         without. The newest change came {events} events later"
+    ))
+}
+
+fn is_last(event: &Event) -> bool {
+    let Event::Changed(changed) = event else { return false };
+    changed.secret.as_ref().is_some_and(|secret| secret.description.as_deref() == Some(LAST))
+}
+
+/// Watches until the watcher knows everything, and leaves the request so that it goes on from there.
+async fn catch_up(cluster: &Cluster, request: &mut WatchSecretsRequest) -> Result<Told> {
+    let mut stream = cluster.secrets(1)?.watch_secrets(request.clone()).await?.into_inner();
+    let mut told = Told::default();
+    loop {
+        let message = stream.message().await?.context("a watch has ended")?;
+        request.after_index = Some(message.index);
+        if !message.history.is_empty() {
+            request.history = message.history;
+        }
+        match message.event {
+            Some(Event::Changed(changed)) => told.changed.extend(changed.secret.map(|secret| secret.name)),
+            Some(Event::Reset(_)) => told.resets += 1,
+            Some(Event::Synced(_)) => return Ok(told),
+            _ => {}
+        }
+    }
+}
+
+async fn call(cluster: &Cluster, numbers: Range<u32>, call: impl Fn(u32) -> Call) -> Result<()> {
+    fill(&cluster.signed(cluster.leader(None).await?)?, numbers.map(call).collect()).await
+}
+
+fn create(number: u32) -> Call {
+    let token = Uuid::new_v4().to_string();
+    Call::secrets("CreateSecret", &json!({"Name": name(number), "ClientRequestToken": token, "SecretString": "v"}))
+}
+
+fn put(number: u32) -> Call {
+    let token = Uuid::new_v4().to_string();
+    Call::secrets("PutSecretValue", &json!({"SecretId": name(number), "ClientRequestToken": token, "SecretString": "w"}))
+}
+
+fn delete(number: u32) -> Call {
+    Call::secrets("DeleteSecret", &json!({"SecretId": name(number), "ForceDeleteWithoutRecovery": true}))
+}
+
+fn describe(description: &str) -> Call {
+    Call::secrets("UpdateSecret", &json!({"SecretId": name(0), "Description": description}))
+}
+
+fn say(line: std::fmt::Arguments<'_>) -> Result<()> {
+    Ok(writeln!(std::io::stdout().lock(), "{line}")?)
+}
