@@ -33,6 +33,7 @@ mod load;
 mod lookalikes;
 mod memory;
 mod model;
+mod monitoring;
 mod operations;
 mod package;
 mod pages;

@@ -40,8 +40,8 @@ use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::Context;
@@ -59,7 +59,7 @@ use key_service::Barrier;
 use net::exchange::ServingExchange;
 use net::tls::{PeerDialer, ServerTls};
 use net::{ListenerLimits, ServeHandle};
-use service::{Service, TracingRecorder};
+use service::Service;
 use state::Levels;
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::Mutex;
@@ -77,7 +77,7 @@ use crate::harden;
 
 use self::custody::Custody;
 use self::expelled::refused;
-use self::metrics::{OwnPort, Terms};
+use self::metrics::{Counts, Metrics, OwnPort, Sources};
 use self::probes::Pace;
 use self::renewal::Keeper;
 use self::shutdown::Signals;
@@ -309,7 +309,7 @@ async fn serve(config: Arc<Config>, args: &ServerArgs) -> anyhow::Result<End> {
     let Opened { client_port, peer_port, metrics_port, tls, keeper, barrier, term_count, custody, replica } = opened;
     let certificates = keeper.lock().await.unseal(&replica, SystemTime::now());
     tokio::spawn(renewal::heed(keeper, replica.access_changes()));
-    let (recorder, clock) = (Arc::new(TracingRecorder), Arc::new(SystemClock));
+    let (counts, clock) = (Arc::new(Counts::begin()?), Arc::new(SystemClock));
     let (regions, limits) = (config.cluster.regions.clone(), config.limits.service());
     let reads = config.reads.relaxed();
     let trail = trail::open(&config, barrier.clone()).await.context("the audit trail")?;
@@ -326,7 +326,7 @@ async fn serve(config: Arc<Config>, args: &ServerArgs) -> anyhow::Result<End> {
         custody.clone(),
         regions,
         clock,
-        recorder,
+        counts.clone(),
         limits,
         reads,
         shared,
@@ -339,10 +339,19 @@ async fn serve(config: Arc<Config>, args: &ServerArgs) -> anyhow::Result<End> {
     service.keep_backups(other_ports.clone());
     service.rotate(config.rotation.settings(other_ports)?);
     let terms_health = service.keep_terms(custody.clone(), config.keys.term_bounds(), config.keys.term_grace());
-    let shown = (trail.clone(), sinks);
-    let of_node = certificates.clone();
-    let terms = Terms::new(&service, &replica, barrier.clone(), custody.clone(), terms_health, of_node, shown);
-    metrics_port.show(&terms);
+    let metrics = Metrics::new(Sources {
+        service: service.clone(),
+        counts,
+        barrier: barrier.clone(),
+        keeper: custody.clone(),
+        terms_health,
+        certificates: certificates.clone(),
+        trail: trail.clone(),
+        sinks,
+        data_dir: config.node.data_dir.clone(),
+        clients: OnceLock::new(),
+    });
+    metrics_port.show(&metrics);
     let unjoined = Arc::new(Unjoined::new(&config, &replica));
 
     let [stopping, stop_clients, stop_peers] = std::array::from_fn(|_| CancellationToken::new());
@@ -355,12 +364,12 @@ async fn serve(config: Arc<Config>, args: &ServerArgs) -> anyhow::Result<End> {
     let clients = net::serve_until_retired(
         client_port.into_listener().context(CLIENT_PORT)?,
         &tls.client,
-        client_app(&service, &stopping, &terms, &unjoined),
+        client_app(&service, &stopping, &metrics, &unjoined),
         client_limits(),
         stop_clients.clone(),
         retired,
     );
-    terms.count_clients(clients.stats());
+    metrics.sources.clients.get_or_init(|| clients.stats().clone());
     certificates.count_clients(clients.stats());
     tracing::info!(node = %config.node.id, cluster = %config.cluster.id, client = %config.client.listen,
         peer = %config.peer.listen, version = VERSION, "the node listens");
@@ -510,7 +519,12 @@ async fn stop_serving(stop: &CancellationToken, listener: ServeHandle) {
 }
 
 /// Everything that the client port answers.
-fn client_app(service: &Service, stopping: &CancellationToken, terms: &Arc<Terms>, unjoined: &Arc<Unjoined>) -> Router {
+fn client_app(
+    service: &Service,
+    stopping: &CancellationToken,
+    metrics: &Arc<Metrics>,
+    unjoined: &Arc<Unjoined>,
+) -> Router {
     // The state, which is none, spares each request the making of the layers.
     let grpc: Router = grpc::router(service.clone()).with_state(());
     let signed: Router = aws::take_signatures(grpc.clone(), service.clone()).with_state(());
@@ -523,7 +537,7 @@ fn client_app(service: &Service, stopping: &CancellationToken, terms: &Arc<Terms
     };
     Router::new()
         .route("/healthz", get(health::live).with_state(service.replica().clone()))
-        .route("/metrics", get(metrics::of_terms).with_state(terms.clone()))
+        .route("/metrics", get(metrics::of_node).with_state(metrics.clone()))
         .route("/readyz", get(health::ready).with_state((service.clone(), stopping.clone())).layer(not_in_a_cluster))
         .merge(grpc_health::routes(is_ready, stopping))
         .layer(from_fn_with_state(Arc::<Pace>::default(), probes::in_turn))

@@ -184,7 +184,11 @@ impl Inner {
     }
 
     /// Begins a backup of this node's own state, once that has reached the index.
-    pub(crate) async fn make_backup(&self, request: pb::BackupRequest, deadline: Instant) -> Result<Backup, BackupFailed> {
+    pub(crate) async fn make_backup(
+        &self,
+        request: pb::BackupRequest,
+        deadline: Instant,
+    ) -> Result<Backup, BackupFailed> {
         let pb::BackupRequest { index, since, remember_ms } = request;
         let turn = self.backups.clone().try_acquire_owned().map_err(|_| BackupFailed::Busy)?;
         let reached = tokio::time::timeout_at(deadline.into(), self.publisher.applied_at_least(index)).await;

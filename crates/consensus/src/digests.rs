@@ -105,7 +105,8 @@ impl Inner {
         let Some(own) = digests.last() else { return };
         let members = self.members();
         let others = members.keys().copied().filter(|id| *id != self.id);
-        let told = join_all(others.map(|id| async move { Some((id, self.peer_status_of(id).await.ok()?.status.digest?)) }));
+        let told =
+            join_all(others.map(|id| async move { Some((id, self.peer_status_of(id).await.ok()?.status.digest?)) }));
         let told = told.await.into_iter().flatten();
         let mut differing = lock(&digests.differing);
         differing.retain(|id| members.contains_key(id));

@@ -85,6 +85,7 @@ pub use purge::Purged;
 pub use raft_types::Member;
 pub use reads::StaleState;
 pub use replica::{Replica, StartError, Tuning};
+pub use round_trips::Link;
 pub use sealed_peer::SealedPeer;
 pub use standing::Expelled;
 pub use state::Proposal;

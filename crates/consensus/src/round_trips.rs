@@ -16,7 +16,7 @@ use types::NodeId;
 
 use crate::network::PeerClient;
 use crate::pace;
-use crate::replica::Inner;
+use crate::replica::{Inner, Replica};
 
 /// Pause between two measurements.
 const MEASURE_EVERY: Duration = Duration::from_millis(500);
@@ -35,6 +35,26 @@ const FACTOR: u32 = 3;
 const MARGIN: Duration = Duration::from_millis(100);
 /// Time between two attempts of one leader.
 const HAND_OVER_EVERY: Duration = Duration::from_secs(60);
+
+/// The last measurement of the link to another voter.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Link {
+    /// Time until the voter's answer was read here.
+    pub round_trip: Duration,
+    /// Milliseconds by which the voter's clock is ahead of this node's, give or take half the round trip.
+    pub clock_ahead_ms: i64,
+}
+
+impl Replica {
+    /// The links to the other voters; `None` for a voter that has not answered the last time.
+    pub fn links(&self) -> BTreeMap<NodeId, Option<Link>> {
+        let link = |peer: &Peer| {
+            let Sample { took, clock_ahead_ms, .. } = (*peer.samples.back()?)?;
+            Some(Link { round_trip: took, clock_ahead_ms })
+        };
+        self.inner.round_trips.look(|known| known.peers.iter().map(|(id, peer)| (*id, link(peer))).collect())
+    }
+}
 
 /// The round trips that this node has measured and was told.
 pub(crate) struct RoundTrips {
@@ -83,6 +103,8 @@ struct Sample {
     took: Duration,
     /// Time without this node's own delays: a leader that is busy is not far away.
     distance: Duration,
+    /// See [`Link::clock_ahead_ms`].
+    clock_ahead_ms: i64,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -193,12 +215,13 @@ impl Inner {
     }
 
     async fn measure_to(&self, id: NodeId) -> Option<Answer> {
-        let began = Instant::now();
+        let (began, asked_at) = (Instant::now(), self.clock.now());
         let call = async |mut peer: PeerClient| peer.local_clock(pb::LocalClockRequest {}).await;
         let answer = self.ask(id, ANSWER_TIMEOUT, call).await.ok()?;
         let told = Some(answer.quorum_round_trip_us).filter(|told| *told > 0).map(Duration::from_micros);
         let took = began.elapsed();
-        Some(Answer { sample: Sample { took, distance: took }, told })
+        let clock_ahead_ms = answer.now_ms.wrapping_sub(asked_at.plus(took / 2).as_millis()).cast_signed();
+        Some(Answer { sample: Sample { took, distance: took, clock_ahead_ms }, told })
     }
 
     /// Hands leadership to a voter that is much nearer to a quorum, if this node leads and has not tried lately.
@@ -254,7 +277,7 @@ mod tests {
     }
 
     fn answer(took: u64, told: Option<u64>) -> Answer {
-        Answer { sample: Sample { took: ms(took), distance: ms(took) }, told: told.map(ms) }
+        Answer { sample: Sample { took: ms(took), distance: ms(took), clock_ahead_ms: 0 }, told: told.map(ms) }
     }
 
     /// The knowledge of a node after some measurements; each peer is its round trip and what it says of its own.

@@ -67,6 +67,9 @@ pub trait Recorder: Send + Sync {
     /// Takes one record, once the request has ended.
     fn record(&self, record: &Record<'_>);
 
+    /// Takes note of a request that a front has refused before it came to the door. `event` is as in [`Record`].
+    fn turned_away(&self, _event: (&'static str, &'static str), _: ErrorCode) {}
+
     /// Takes note of an event of a rotation. A recorder that keeps no trail of rotations does nothing.
     fn rotation(&self, _: &RotationEvent<'_>) {}
 }
@@ -95,8 +98,10 @@ impl fmt::Display for Ending {
 /// A request that has ended, for the log. It holds no name and no value.
 #[derive(Clone, Debug)]
 pub struct Record<'a> {
-    /// The operation.
+    /// The action, as policies name it.
     pub action: Action,
+    /// Service and name of the operation, as the audit trail has them.
+    pub event: (&'static str, &'static str),
     /// The caller; `None` if the caller could not be proved.
     pub principal: Option<&'a Principal>,
     /// The region that it was asked in.
@@ -363,6 +368,7 @@ impl<'a> OpenRecord<'a> {
         self.is_written = true;
         self.recording.log(&Record {
             action: self.action,
+            event: self.event(),
             principal: self.principal.as_ref(),
             region: &self.caller.region,
             request_id: &self.caller.request_id,
@@ -587,6 +593,7 @@ mod tests {
         let is_told = |action, ending, decision| {
             TracingRecorder::is_administration_in_doubt(&Record {
                 action,
+                event: ("", ""),
                 principal: None,
                 region: &region,
                 request_id: "request",

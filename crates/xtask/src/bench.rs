@@ -13,7 +13,8 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result};
 use clap::Args;
 
-use crate::step::{Step, exists, say, target};
+use crate::provision;
+use crate::step::{Step, exists, target};
 
 /// Options of the load generator that are looked at here.
 const WITHOUT_ETCD: &str = "--without-etcd";
@@ -81,27 +82,13 @@ fn load(args: &BenchArgs) -> Result<()> {
     load.env("CONCLAVE_BIN", release.join("conclave")).env("TMPDIR", files).run()
 }
 
-/// etcd's server: the one on the path, or Debian's, unpacked under `target/`. Its installation would start a service.
+/// etcd's server: the one on the path, or Debian's, unpacked under `target/`.
 fn etcd(target: &Path) -> Result<PathBuf> {
     let found = PathBuf::from("etcd");
     if exists(&found, "--version") {
         return Ok(found);
     }
-    let directory = target.join("tools/etcd");
-    let unpacked = directory.join("usr/bin/etcd");
-    if !exists(&unpacked, "--version") {
-        unpack(&directory)
-            .with_context(|| format!("etcd is missing (on Debian: apt-get install etcd-server; or {WITHOUT_ETCD})"))?;
-    }
-    Ok(unpacked)
-}
-
-fn unpack(directory: &Path) -> Result<()> {
-    if rustix::process::geteuid().is_root() {
-        Step::new("debian packages", "apt-get").args(["update", "--quiet"]).run()?;
-    }
-    fs::create_dir_all(directory)?;
-    let script = "cd \"$1\" && apt-get download etcd-server && dpkg-deb --extract etcd-server_*.deb .";
-    Step::new("etcd", "sh").args(["-euc", script, "etcd"]).args([directory]).run()?;
-    say(format_args!("etcd: unpacked in {}", directory.display()))
+    let programs = provision::unpacked(target, "etcd-server", "etcd")
+        .with_context(|| format!("{WITHOUT_ETCD} measures without etcd"))?;
+    Ok(programs.join("etcd"))
 }

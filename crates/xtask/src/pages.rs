@@ -14,6 +14,7 @@ const PAGES: &[&str] = &[
     "deploy/audit-format.md",
     "deploy/backups.md",
     "deploy/databases.md",
+    "deploy/observability/README.md",
     "proto/README.md",
     "proto/conformance.md",
     "proto/several-nodes.md",

@@ -1,7 +1,7 @@
 //! The things that tests need beside cargo: a Python environment with boto3, the AWS CLI, Ansible and grpcio, and a
 //! Node.js one with AWS's SDK, grpc-js and pg, at pinned versions, under `target/`; the AWS CLI 2; Go; strace; libfaketime;
-//! SoftHSM; PostgreSQL, PgBouncer, MariaDB, MySQL and MongoDB; SeaweedFS; Terraform; Kubernetes' API server; a clean
-//! Debian; and the privileges to trace, to mount and to change the root directory.
+//! SoftHSM; PostgreSQL, PgBouncer, MariaDB, MySQL and MongoDB; SeaweedFS; Prometheus; Terraform; Kubernetes' API server;
+//! a clean Debian; and the privileges to trace, to mount and to change the root directory.
 
 use std::env;
 use std::fs;
@@ -401,6 +401,37 @@ pub(crate) fn conda_package(target: &Path, package: &CondaPackage) -> Result<Pat
     if !exists(programs.join(package.program), "--version") {
         conda_forge(package.program, &directory, &[package.name])?;
     }
+    Ok(programs)
+}
+
+/// The folder with `prometheus` and `promtool`, from Debian.
+///
+/// # Errors
+/// As for [`unpacked`].
+pub(crate) fn prometheus(target: &Path) -> Result<PathBuf> {
+    // Debian 13 has `promtool` in a package of its own.
+    unpacked(target, "prometheus", "prometheus")?;
+    unpacked(target, "promtool", "promtool")
+}
+
+/// The folder with a program of one of Debian's packages. The package is unpacked under `target/`, because its
+/// installation would start a service.
+///
+/// # Errors
+/// When the package cannot be had.
+pub(crate) fn unpacked(target: &Path, package: &str, program: &str) -> Result<PathBuf> {
+    let directory = target.join("tools/unpacked");
+    let programs = directory.join("usr/bin");
+    if exists(programs.join(program), "--version") {
+        return Ok(programs);
+    }
+    let missing = || format!("{program} is missing, and Debian's package {package} cannot be unpacked");
+    if rustix::process::geteuid().is_root() {
+        Step::new("debian packages", "apt-get").args(["update", "--quiet"]).run().with_context(missing)?;
+    }
+    fs::create_dir_all(&directory)?;
+    let script = r#"cd "$1" && apt-get download "$0" && dpkg-deb --extract "$0"_*.deb . && rm "$0"_*.deb"#;
+    Step::new("debian package", "sh").args(["-euc", script, package]).args([&directory]).run().with_context(missing)?;
     Ok(programs)
 }
 

@@ -63,6 +63,8 @@ const MONGODB_TESTS: &[&str] = &["rotators::databases_"];
 const MYSQL_TESTS: &[&str] = &["mysql::"];
 /// The tests that need an S3-compatible store.
 const STORE_TESTS: &[&str] = &["backup::stores_"];
+/// The module of the tests that need Prometheus.
+const PROMETHEUS_TESTS: &[&str] = &["monitoring::"];
 /// The module of the tests that need Terraform.
 const TERRAFORM_TESTS: &[&str] = &["terraform::"];
 /// The module of the tests that need Kubernetes' API server.
@@ -107,6 +109,7 @@ struct Provided {
     mysql: Option<PathBuf>,
     mongodb: Option<PathBuf>,
     seaweedfs: Option<PathBuf>,
+    prometheus: Option<PathBuf>,
     terraform: Option<PathBuf>,
     kubernetes: Option<PathBuf>,
     debian: Option<PathBuf>,
@@ -184,6 +187,10 @@ impl Provided {
             Ok(seaweedfs) => provided.seaweedfs = Some(seaweedfs),
             Err(error) => provided.skipped.push((STORE_TESTS, error)),
         }
+        match provision::prometheus(target) {
+            Ok(prometheus) => provided.prometheus = Some(prometheus),
+            Err(error) => provided.skipped.push((PROMETHEUS_TESTS, error)),
+        }
         match provision::terraform(target) {
             Ok(terraform) => provided.terraform = Some(terraform),
             Err(error) => provided.skipped.push((TERRAFORM_TESTS, error)),
@@ -228,6 +235,7 @@ impl Provided {
             ("CONCLAVE_TEST_MYSQL", &self.mysql),
             ("CONCLAVE_TEST_MONGODB", &self.mongodb),
             ("CONCLAVE_TEST_S3", &self.seaweedfs),
+            ("CONCLAVE_TEST_PROMETHEUS", &self.prometheus),
             ("CONCLAVE_TEST_TERRAFORM", &self.terraform),
             ("CONCLAVE_TEST_KUBERNETES", &self.kubernetes),
             ("CONCLAVE_TEST_DEBIAN", &self.debian),

@@ -49,7 +49,8 @@ fn of_secret(name: &str, key: &str) -> Vec<Call> {
         ("DeleteSecret", json!({})),
         ("RestoreSecret", json!({})),
     ];
-    let create = Call::secrets("CreateSecret", &json!({"Name": name, "ClientRequestToken": first, "SecretString": "one"}));
+    let create =
+        Call::secrets("CreateSecret", &json!({"Name": name, "ClientRequestToken": first, "SecretString": "one"}));
     let calls = calls.map(|(operation, mut body)| {
         body["SecretId"] = json!(name);
         Call::secrets(operation, &body)

@@ -3,7 +3,6 @@
 //! Open connections outlive a certificate, and clients begin no new one without. So a node whose certificate has ended
 //! does not stop, and is lost with the next disturbance.
 
-use std::fmt::Write;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,6 +11,8 @@ use std::time::{Duration, SystemTime};
 
 use cli::validity::{date, not_at, seconds};
 use net::ListenerStats;
+
+use super::metrics::Sheet;
 
 /// Time before its end from which a certificate is told of that a person has to replace.
 const NOTICE: Duration = Duration::from_hours(30 * 24);
@@ -136,22 +137,12 @@ impl Certificates {
     }
 
     /// The ends of the certificates in the text format of Prometheus.
-    pub(super) fn metrics(&self) -> String {
-        let mut text =
-            "# HELP conclave_certificate_end_timestamp_seconds Time at which a certificate of this node ends.\n\
-                        # TYPE conclave_certificate_end_timestamp_seconds gauge\n"
-                .to_owned();
-        for Certificate { name, valid, .. } in self.all().iter() {
-            let end = seconds(*valid.end());
-            // A String takes every text.
-            let _written = writeln!(text, "conclave_certificate_end_timestamp_seconds{{certificate=\"{name}\"}} {end}");
-        }
-        let failed = u8::from(self.reload_failed.load(Ordering::Relaxed));
-        let name = "conclave_tls_reload_failed";
+    pub(super) fn show_in(&self, sheet: &Sheet) {
+        let (all, help) = (self.all(), "Time at which a certificate of this node ends.");
+        let ends = all.iter().map(|Certificate { name, valid, .. }| (name, seconds(*valid.end()) as f64));
+        sheet.gauges("certificate_end_timestamp_seconds", help, "certificate", ends);
         let help = "Whether a file of a certificate has changed and cannot be used.";
-        // A String takes every text.
-        let _written = write!(text, "# HELP {name} {help}\n# TYPE {name} gauge\n{name} {failed}\n");
-        text
+        sheet.flag("tls_reload_failed", help, self.reload_failed.load(Ordering::Relaxed));
     }
 }
 
@@ -211,7 +202,9 @@ mod tests {
         let node = Certificate { name: "node", path: PathBuf::new(), valid, care: REPLACE };
         for (failed, line) in [(false, "failed 0\n"), (true, "failed 1\n")] {
             certificates.show(vec![node.clone()], failed);
-            let text = certificates.metrics();
+            let sheet = Sheet::new();
+            certificates.show_in(&sheet);
+            let text = sheet.text();
             assert!(text.contains("{certificate=\"node\"} 77\n") && text.ends_with(line), "{text}");
         }
     }

@@ -79,3 +79,18 @@ async fn a_transfer_whose_answer_is_lost_is_unknown_and_not_refused() {
     assert!(cluster.node(asked).read_barrier(soon()).await.is_ok());
     cluster.converge().await;
 }
+
+#[tokio::test]
+async fn a_node_knows_which_voters_answer_and_how_far_their_clocks_are_off() {
+    const DAY_MS: i64 = 86_400_000;
+    let cluster = Cluster::start().await;
+    cluster.set_days_ahead(2, 3);
+    let days_ahead = |of, peer| {
+        let link = (*cluster.node(of).links().get(&NodeId(peer))?)?;
+        Some((link.clock_ahead_ms + DAY_MS / 2).div_euclid(DAY_MS))
+    };
+    until("the clocks are read", || [days_ahead(1, 2), days_ahead(1, 3), days_ahead(2, 1)] == [3, 0, -3].map(Some))
+        .await;
+    cluster.isolate(3, true);
+    until("node 3 is missed", || cluster.node(1).links().get(&NodeId(3)) == Some(&None)).await;
+}

@@ -57,7 +57,13 @@ pub(super) async fn run(door: Weak<Door<Replica>>) {
 }
 
 /// Makes a backup, and notes what came of it.
-async fn take_turn(door: &Door<Replica>, schedule: &BackupSchedule, before: BackupProgress, full: &mut Option<LastFull>, now: Timestamp) {
+async fn take_turn(
+    door: &Door<Replica>,
+    schedule: &BackupSchedule,
+    before: BackupProgress,
+    full: &mut Option<LastFull>,
+    now: Timestamp,
+) {
     let began = Instant::now();
     let progress = match make(door, schedule, &before, full, now).await {
         Ok(progress) => {

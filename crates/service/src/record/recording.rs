@@ -24,7 +24,7 @@ use crate::shape::keys::key_arn;
 /// not served.
 const GLOBAL_REGION: &str = "us-east-1";
 /// Name of a request that asks for no operation of ours.
-const UNKNOWN: &str = "conclave:UnknownOperation";
+const UNKNOWN: (&str, &str) = ("conclave", "UnknownOperation");
 
 /// The places that records go to, and the facts of the node that they need.
 pub(crate) struct Recording {
@@ -142,10 +142,12 @@ impl Recording {
         let event = action.zip(request.operation).and_then(|(action, operation)| {
             match action.name().split_once(':')? {
                 // Commands of administration are recorded by the names of their actions.
-                ("conclave", _) => Some(action.name().to_owned()),
-                (service, _) => Some([service, ":", operation.name].concat()),
+                event @ ("conclave", _) => Some(event),
+                (service, _) => Some((service, operation.name)),
             }
         });
+        let event @ (service, name) = event.unwrap_or(UNKNOWN);
+        self.recorder.turned_away(event, error.code);
         let actor = Actor {
             access_key: request.access_key.map(str::to_owned),
             certificate: request.certificate.map(str::to_owned),
@@ -159,7 +161,7 @@ impl Recording {
             tls: request.tls,
             host: request.host.map(shortened),
             failure: Some(failure(error.code.aws_name(), &error.message)),
-            ..self.record(Kind::Call, event.unwrap_or_else(|| UNKNOWN.to_owned()), account, actor)
+            ..self.record(Kind::Call, [service, ":", name].concat(), account, actor)
         };
         drop(self.add_stranger(record));
     }

@@ -48,6 +48,7 @@ mod sector;
 mod segment;
 mod segment_log;
 mod shared;
+mod sync_times;
 mod writer;
 
 #[cfg(test)]
@@ -65,6 +66,7 @@ pub use error::LogError;
 pub use memory::MemoryLog;
 pub use salvage::salvage;
 pub use segment_log::{Appender, LogOptions, SegmentLog};
+pub use sync_times::observe_syncs;
 
 /// The place of an entry in the log, and the leader that put it there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

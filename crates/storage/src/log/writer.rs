@@ -12,6 +12,7 @@ use super::recover::Kept;
 use super::sector::{Batch, DATA_BYTES, Place, sectors_for};
 use super::segment::{Directory, SECOND_BATCH, Segment};
 use super::shared::{Change, Shared, Work};
+use super::sync_times::timed;
 use super::{LogError, LogId};
 
 /// Time that the unsafe build holds an acknowledged batch back, as a slow disk would.
@@ -112,7 +113,7 @@ impl Writer {
         }
         let sectors = sectors_for(self.batch.len());
         self.segment.write(place.sector, self.batch.seal(place))?;
-        self.segment.sync()?;
+        timed(|| self.segment.sync())?;
         self.next_sector += sectors;
         self.shared.set_written(self.segment.number, &self.places);
         Ok(())

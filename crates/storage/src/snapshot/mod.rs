@@ -31,8 +31,8 @@ pub use check::Checked;
 pub(crate) use check::SnapshotCheck;
 pub use error::SnapshotError;
 pub use receiver::SnapshotReceiver;
-pub(crate) use sender::{Entries, chunks_of, entries_of};
 pub use sender::{Chunks, SnapshotSource};
+pub(crate) use sender::{Entries, chunks_of, entries_of};
 
 use crate::head::Head;
 

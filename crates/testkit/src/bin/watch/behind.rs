@@ -75,7 +75,8 @@ async fn slow_watcher() -> Result<()> {
     flood().await?;
     let alone = flood().await?;
 
-    let request = WatchSecretsRequest { secret_ids: vec![name(0)], include_metadata_changes: true, ..Default::default() };
+    let request =
+        WatchSecretsRequest { secret_ids: vec![name(0)], include_metadata_changes: true, ..Default::default() };
     let mut stream = cluster.secrets(1)?.watch_secrets(request).await?.into_inner();
     let mut flood = Box::pin(flood());
     let watched = loop {
@@ -130,7 +131,10 @@ fn create(number: u32) -> Call {
 
 fn put(number: u32) -> Call {
     let token = Uuid::new_v4().to_string();
-    Call::secrets("PutSecretValue", &json!({"SecretId": name(number), "ClientRequestToken": token, "SecretString": "w"}))
+    Call::secrets(
+        "PutSecretValue",
+        &json!({"SecretId": name(number), "ClientRequestToken": token, "SecretString": "w"}),
+    )
 }
 
 fn delete(number: u32) -> Call {

@@ -1,0 +1,110 @@
+//! Figures that are counted as things happen: requests, and syncs of the disk.
+//!
+//! Labels come from the program's own tables of operations and errors, so no caller can add a series of its choice.
+
+use prometheus::{Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, Opts};
+use service::{Ending, Record, Recorder, RotationEvent, TracingRecorder};
+use types::{ErrorCode, GrpcStatus};
+
+use super::Sheet;
+
+/// Bounds of the times of requests and syncs, in seconds. A request ends at the last one.
+const SECONDS: [f64; 12] = [0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1.0, 2.5, 10.0];
+
+/// Counts requests, and passes their records on to the log.
+pub(in crate::server) struct Counts {
+    requests: IntCounterVec,
+    durations: HistogramVec,
+    /// Sums over all operations. They are there from the start, so that an alert sees the first request too.
+    failed: IntCounter,
+    denied: IntCounter,
+    unauthenticated: IntCounter,
+    syncs: Histogram,
+}
+
+impl Counts {
+    /// Begins to count.
+    ///
+    /// # Errors
+    /// A name that Prometheus does not take.
+    pub(in crate::server) fn begin() -> prometheus::Result<Self> {
+        let times = |name, help| HistogramOpts::new(name, help).buckets(SECONDS.to_vec());
+        let requests = Opts::new("requests_total", "Requests that have ended on this node.");
+        let durations = times("request_duration_seconds", "Time from the arrival of a request to its result.");
+        let syncs = times("disk_sync_duration_seconds", "Time of a sync of the log or the audit trail.");
+        let syncs = Histogram::with_opts(syncs)?;
+        let observed = syncs.clone();
+        storage::log::observe_syncs(move |took| observed.observe(took.as_secs_f64()));
+        Ok(Self {
+            requests: IntCounterVec::new(requests, &["service", "operation", "code"])?,
+            durations: HistogramVec::new(durations, &["service", "operation"])?,
+            failed: IntCounter::new("requests_failed_total", "Requests that have failed by a fault of the cluster.")?,
+            denied: IntCounter::new("requests_denied_total", "Requests that policies have denied.")?,
+            unauthenticated: IntCounter::new("requests_unauthenticated_total", "Requests without a good credential.")?,
+            syncs,
+        })
+    }
+
+    pub(super) fn show(&self, sheet: &Sheet) {
+        sheet.add(Ok(self.requests.clone()));
+        sheet.add(Ok(self.durations.clone()));
+        sheet.add(Ok(self.syncs.clone()));
+        for sum in [&self.failed, &self.denied, &self.unauthenticated] {
+            sheet.add(Ok(sum.clone()));
+        }
+    }
+
+    fn count(&self, (service, operation): (&str, &str), ending: Ending) {
+        let code = match ending {
+            Ending::Answered => "OK",
+            Ending::Abandoned => "RequestAbandoned",
+            // AWS has no name of its own for it.
+            Ending::Refused(ErrorCode::OutcomeUnknown) => "OutcomeUnknown",
+            Ending::Refused(code) => code.aws_name(),
+        };
+        self.requests.with_label_values(&[service, operation, code]).inc();
+        match ending {
+            Ending::Refused(ErrorCode::AccessDenied) => self.denied.inc(),
+            Ending::Refused(code) if code.http_status() >= 500 => self.failed.inc(),
+            Ending::Refused(code) if code.grpc_status() == GrpcStatus::Unauthenticated => self.unauthenticated.inc(),
+            _ => {}
+        }
+    }
+}
+
+impl Recorder for Counts {
+    fn record(&self, record: &Record<'_>) {
+        let (service, operation) = record.event;
+        self.count(record.event, record.ending);
+        self.durations.with_label_values(&[service, operation]).observe(record.duration.as_secs_f64());
+        TracingRecorder.record(record);
+    }
+
+    fn turned_away(&self, event: (&'static str, &'static str), code: ErrorCode) {
+        self.count(event, Ending::Refused(code));
+    }
+
+    fn rotation(&self, event: &RotationEvent<'_>) {
+        TracingRecorder.rotation(event);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn refusals_are_summed_by_their_cause() {
+        let (counts, sheet) = (Counts::begin().unwrap(), Sheet::new());
+        let failed = [ErrorCode::OutcomeUnknown, ErrorCode::ServiceUnavailable, ErrorCode::InternalService];
+        let others =
+            [ErrorCode::InvalidSignature, ErrorCode::ExpiredToken, ErrorCode::AccessDenied, ErrorCode::NotFound];
+        failed.into_iter().chain(others).for_each(|code| counts.turned_away(("kms", "Decrypt"), code));
+        counts.show(&sheet);
+        let text = sheet.text();
+        let unknown = r#"total{code="OutcomeUnknown",operation="Decrypt",service="kms"} 1"#;
+        for line in ["failed_total 3", "unauthenticated_total 2", "denied_total 1", unknown] {
+            assert!(text.contains(&format!("\nconclave_requests_{line}\n")), "{line}: {text}");
+        }
+    }
+}

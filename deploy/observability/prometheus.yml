@@ -1,0 +1,15 @@
+# A configuration of Prometheus for one cluster. The rules and the dashboard expect the job's name `conclave`.
+global:
+  scrape_interval: 15s
+  evaluation_interval: 15s
+
+rule_files:
+  - rules.yml
+
+scrape_configs:
+  - job_name: conclave
+    scheme: https
+    tls_config:
+      ca_file: client-ca.pem
+    static_configs:
+      - targets: [node1.example.com:7400, node2.example.com:7400, node3.example.com:7400]
