@@ -1,4 +1,5 @@
 //! Nodes are upgraded one after the other and can go back, while clients read and write.
+#![expect(clippy::print_stdout, reason = "the counts of a run stand in its output")]
 
 mod changes;
 

@@ -46,7 +46,7 @@ use answered::Answered;
 use members::Parameters;
 
 pub use recording::TurnedAway;
-pub(crate) use recording::{Recording, VersionEvent, keep};
+pub(crate) use recording::{DeletionEvent, Recording, keep};
 
 /// False in the build that `cargo xtask bench audit-cost` compares with.
 pub(crate) const IS_AUDITED: bool = !cfg!(feature = "unsafe-without-audit");

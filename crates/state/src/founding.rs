@@ -82,8 +82,11 @@ pub struct Found {
     /// Members of the life before; none for a cluster that leaves them alone.
     pub former: Vec<FormerMember>,
     /// The keyring under the root key, and its terms for nodes that have an older one. See [`Keyring`].
-    pub keyring: Option<(Arc<[u8]>, Arc<[u8]>)>,
+    pub keyring: Option<(Sealed, Sealed)>,
 }
+
+/// Bytes that only a key opens.
+type Sealed = Arc<[u8]>;
 
 /// The end of the hold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -38,24 +38,24 @@ pub(crate) struct Recording {
     strangers: Strangers,
 }
 
-/// An event of a secret's versions.
+/// An event in the deletion of a secret's versions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum VersionEvent {
+pub(crate) enum DeletionEvent {
     /// The recovery window begins.
-    StartDelete,
+    Start,
     /// The secret is restored.
-    CancelDelete,
+    Cancel,
     /// The versions are gone for good.
-    EndDelete,
+    End,
 }
 
-impl VersionEvent {
+impl DeletionEvent {
     /// Name of the event in AWS CloudTrail.
     const fn name(self) -> &'static str {
         match self {
-            Self::StartDelete => "StartSecretVersionDelete",
-            Self::CancelDelete => "CancelSecretVersionDelete",
-            Self::EndDelete => "EndSecretVersionDelete",
+            Self::Start => "StartSecretVersionDelete",
+            Self::Cancel => "CancelSecretVersionDelete",
+            Self::End => "EndSecretVersionDelete",
         }
     }
 }
@@ -179,14 +179,14 @@ impl Recording {
     /// Records that a deleted secret or key is gone for good.
     pub(crate) fn purged(&self, purged: Purged<'_>) {
         match purged {
-            Purged::Secret(secret) => self.versions(VersionEvent::EndDelete, secret),
+            Purged::Secret(secret) => self.versions(DeletionEvent::End, secret),
             Purged::Key(key) => self.key("DeleteKey", key),
         }
     }
 
     /// Records an event of all versions of a secret at once. AWS has a record for each, which would be too many for one
     /// command that purges hundreds of secrets.
-    pub(crate) fn versions(&self, event: VersionEvent, secret: &Secret) {
+    pub(crate) fn versions(&self, event: DeletionEvent, secret: &Secret) {
         let mut record = self.of_secret(event.name(), &secret.arn);
         let ids = secret.versions.iter().map(|entry| Value::Text(entry.version.id.to_string()));
         record.details.push(("versionIds".to_owned(), Value::List(ids.collect())));

@@ -7,7 +7,7 @@ use super::new_arn;
 use crate::api::{DeleteSecretInput, DeleteSecretOutput};
 use crate::authorize::{Action, Authorized};
 use crate::door::{Plan, UseCase, View, Write};
-use crate::record::VersionEvent;
+use crate::record::DeletionEvent;
 use crate::shape::{self, DeleteSecretRequest, SecretTarget};
 
 /// Schedules a secret for deletion, anew where it is scheduled already, or deletes it at once.
@@ -48,9 +48,9 @@ impl Write for DeleteSecret {
         // The view has the secret as it was before.
         if let Ok(secret) = view.secret(&request.secret) {
             match request.mode {
-                DeleteMode::Force => view.recording.versions(VersionEvent::EndDelete, secret),
+                DeleteMode::Force => view.recording.versions(DeletionEvent::End, secret),
                 DeleteMode::Window { .. } if secret.is_scheduled_for_deletion() => {}
-                DeleteMode::Window { .. } => view.recording.versions(VersionEvent::StartDelete, secret),
+                DeleteMode::Window { .. } => view.recording.versions(DeletionEvent::Start, secret),
             }
         }
         Some(DeleteSecretOutput { arn: arn.to_string(), name: name.to_string(), deletion_date })

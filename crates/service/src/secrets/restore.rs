@@ -6,7 +6,7 @@ use types::{ApiError, Namespace};
 use crate::api::{RestoreSecretInput, SecretOutput};
 use crate::authorize::{Action, Authorized, on_their_secret};
 use crate::door::{Plan, UseCase, View, Write};
-use crate::record::VersionEvent;
+use crate::record::DeletionEvent;
 use crate::shape::secrets::{take_secret_id, target};
 use crate::shape::{Constraints, SecretTarget};
 
@@ -48,7 +48,7 @@ impl Write for RestoreSecret {
     fn output(applied: Applied, request: &Self::Request, view: &View<'_>) -> Option<Self::Output> {
         // The view has the secret as it was before.
         if let Some(secret) = view.secret(&request.secret).ok().filter(|secret| secret.is_scheduled_for_deletion()) {
-            view.recording.versions(VersionEvent::CancelDelete, secret);
+            view.recording.versions(DeletionEvent::Cancel, secret);
         }
         super::secret_output(applied)
     }

@@ -287,7 +287,7 @@ async fn only_its_own_cluster_takes_a_token_and_only_as_it_was() {
     assert_eq!(code_of(people.who(&without).await), Some(ErrorCode::UnrecognizedClient));
 
     // Another cluster has other keys, even where its state is the same.
-    let barrier = std::sync::Arc::new(key_service::Barrier::ephemeral(ClusterId([2; 16])));
+    let barrier = Arc::new(key_service::Barrier::ephemeral(ClusterId([2; 16])));
     let world = World::with_barrier(crate::throttle::ServiceLimits::default(), barrier);
     let elsewhere = with(access_key_id.clone(), secret, String::from_utf8(token.to_vec()).unwrap());
     let refused = world.door.read::<GetCallerIdentity>(&elsewhere, GetCallerIdentityInput {}).await;

@@ -177,8 +177,7 @@ fn steps_among(count: u32) -> u64 {
         };
         let terms = constrained("anna", &[GrantOperation::Decrypt], constraints);
         // Without the checks of every command, which are those of the whole state.
-        let proposal =
-            node.proposal(state::Command::ChangeKey(state::ChangeKey { key, change: grant(number, &terms) }));
+        let proposal = node.proposal(Command::ChangeKey(state::ChangeKey { key, change: grant(number, &terms) }));
         node.index += 1;
         node.state.apply(node.index, node.appended(proposal)).unwrap();
     }

@@ -71,7 +71,7 @@ async fn run(args: &Args) -> Result<()> {
 }
 
 fn say(line: std::fmt::Arguments<'_>) -> Result<()> {
-    Ok(writeln!(std::io::stdout().lock(), "{line}")?)
+    Ok(writeln!(io::stdout().lock(), "{line}")?)
 }
 
 fn verdict(figure: usize, allowed: f64) -> &'static str {

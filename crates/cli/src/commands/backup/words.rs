@@ -23,7 +23,7 @@ pub(super) fn time(took: Duration) -> String {
 
 /// A length of time as it is typed: `30d`.
 pub(super) fn span(seconds: u64) -> String {
-    let unit = [(86_400, 'd'), (3_600, 'h'), (60, 'm')].into_iter().find(|(unit, _)| seconds % unit == 0);
+    let unit = [(86_400, 'd'), (3_600, 'h'), (60, 'm')].into_iter().find(|(unit, _)| seconds.is_multiple_of(*unit));
     unit.map_or_else(|| format!("{seconds}s"), |(unit, letter)| format!("{}{letter}", seconds / unit))
 }
 
