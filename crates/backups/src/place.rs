@@ -64,7 +64,7 @@ impl Place {
     }
 
     /// Writes a backup under its own name, once all of it was read back. With a barrier, everything in it is opened
-    /// too, and the digest of the state compared.
+    /// too, and the digest of its records compared.
     ///
     /// # Errors
     /// [`PlaceError`]. The place is as before then.
@@ -157,6 +157,10 @@ impl Place {
         }
         let outdated = outdated(&found, &own, keep, verified, now);
         for name in outdated.into_iter().filter(|name| known.contains(name)) {
+            // The newest go first. An increment that could not be deleted still needs its full backup.
+            if found.iter().any(|found| found.name.full().as_ref() == Some(&name)) {
+                continue;
+            }
             match self.delete(&name).await {
                 Ok(()) => found.retain(|found| found.name != name),
                 Err(error) if error.is_locked() => {

@@ -14,7 +14,7 @@ pub const SPARED: usize = 3;
 const EACH_FOR: Duration = Duration::from_hours(24);
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
-/// The backups of a cluster, as names have its id, that are no longer wanted.
+/// The backups of a cluster, as names have its id, that are no longer wanted, the newest first.
 ///
 /// All of the last day are kept, then the last full one of each day (UTC), and none that is older than `keep`. These
 /// stay in any case: the newest backup and the last full ones that are whole, those at the log indexes in `verified`,

@@ -1,5 +1,4 @@
 use std::fs::{self, File};
-use std::io::Read;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
@@ -55,9 +54,8 @@ async fn a_backup_gets_its_name_once_it_was_read_back() {
     let listed = place.list().await.unwrap();
     let [found] = &listed[..] else { panic!("one backup") };
     assert!(found.is_whole && found.name.index == 7);
-    let mut read = Vec::new();
-    place.open(&found.name).await.unwrap().read_to_end(&mut read).unwrap();
-    assert_eq!(read, whole.concat());
+    assert_eq!(fs::read(directory.path().join(found.name.to_string())).unwrap(), whole.concat());
+    assert_eq!(place.open(&found.name).await.unwrap().finish().unwrap().bytes, found.bytes);
     assert_eq!(place.header(&found.name).await.unwrap().index, 7);
 
     let path = directory.path().join(found.name.to_string());
@@ -103,6 +101,19 @@ async fn copies_are_kept_by_the_age_of_the_backup_and_not_of_the_file() {
     assert_eq!(left(other, DAY).await, 7);
     assert_eq!(left(CLUSTER, DAY * 5).await, 4);
     assert_eq!(names(directory.path()).len(), 4);
+}
+
+#[tokio::test]
+async fn a_full_backup_stays_as_long_as_an_increment_that_is_not_deleted() {
+    let directory = tempfile::tempdir().unwrap();
+    let place = Place::Directory(directory.path().to_owned());
+    for index in [1, 3, 5, 6, 7] {
+        place.put(pieces(&backup(index).0), None).await.unwrap();
+    }
+    // A file whose header cannot be read is never deleted.
+    fs::write(directory.path().join("conclave-7f7f7f7f-e1-i4-since-i3.backup"), "unreadable").unwrap();
+    let left = place.forget(CLUSTER, Duration::ZERO, &[], Timestamp::from_millis(u64::MAX / 2)).await.unwrap();
+    assert_eq!(left.iter().map(|found| found.name.index).collect::<Vec<_>>(), [3, 4, 5, 6, 7]);
 }
 
 #[tokio::test]

@@ -1,7 +1,7 @@
 //! The leader's loop for backups.
 //!
 //! The leader has a follower make the backup, writes it to its place and reads it back: each chunk is opened and the
-//! digest of the state compared. What came of it stands in the state, so the next leader goes on from there. If
+//! digest of its records compared. What came of it stands in the state, so the next leader goes on from there. If
 //! leadership changes meanwhile, two backups may be made, which harms nothing.
 
 use std::sync::{Arc, Weak};
@@ -90,9 +90,9 @@ async fn make(
 ) -> Result<BackupProgress, String> {
     let place = place::of(door, &schedule.terms).await?;
     if let Some(last) = full
-        && place.header(&last.name).await.is_err()
+        && !place.list().await.is_ok_and(|listed| listed.iter().any(|found| last.is(found)))
     {
-        // An increment to a file that is gone would be of no use.
+        // An increment to a file that is gone or cut would be of no use.
         *full = None;
     }
     let series = series(schedule, full.as_ref(), now);

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use ::backups::{BackupName, Stored};
+use ::backups::{BackupName, Found, Stored};
 use consensus::{MadeBy, Series};
 use state::BackupSchedule;
 use types::{NodeId, Timestamp};
@@ -18,7 +18,7 @@ const GRACE: Duration = Duration::from_mins(10);
 /// The full backup that increments are made to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct LastFull {
-    pub(super) name: BackupName,
+    name: BackupName,
     maker: NodeId,
     at: Timestamp,
     bytes: u64,
@@ -27,6 +27,11 @@ pub(super) struct LastFull {
 }
 
 impl LastFull {
+    /// Tells whether a file in the place is this backup, and whole.
+    pub(super) fn is(&self, found: &Found) -> bool {
+        found.name == self.name && found.is_whole
+    }
+
     /// The full backup that counts once another backup was stored. There is none after an increment of more than half
     /// its size: further ones would save little, and the node that makes them holds all those changes in memory.
     pub(super) fn after(

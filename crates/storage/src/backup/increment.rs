@@ -54,7 +54,7 @@ impl<F: FnMut(RecordKey, Record) -> ControlFlow<()>> Merge<F> {
     /// Takes the next record of the full backup.
     pub(super) fn take(&mut self, key: RecordKey, record: Record) -> ControlFlow<()> {
         self.show_changes(|changed| changed < key)?;
-        // A change of this very record comes before the next one.
+        // A changed record is left out here; the next call shows its new form.
         if self.changes.contains_key(&key) { ControlFlow::Continue(()) } else { (self.each)(key, record) }
     }
 

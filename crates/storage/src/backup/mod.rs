@@ -21,7 +21,8 @@
 //! An *increment* has the same form. Its header names a full backup, and its chunks have the records that differ from
 //! that one (`increment.rs`).
 //!
-//! [`BackupWriter`] makes the pieces of a file, [`BackupReader`] takes a file apart. Neither holds more than one chunk.
+//! [`BackupWriter`] makes the pieces of a file, [`BackupReader`] takes a file apart. Of a full backup they hold
+//! one chunk at a time, of an increment all changes.
 
 mod error;
 mod increment;

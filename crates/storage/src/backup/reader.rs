@@ -186,13 +186,19 @@ impl<R: Read> BackupReader<R> {
     /// # Errors
     /// [`BackupError`] names the fault.
     pub fn receive(self, barrier: &Arc<Barrier>) -> Result<Received, BackupError> {
+        let is_full = self.header.since.is_none();
         let (mut builder, mut built) = (StateBuilder::default(), Ok(()));
         let checked = self.visit(barrier, |key, record| {
             built = builder.push(key, record);
             if built.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         })?;
         let state = built.and_then(|()| builder.finish()).map_err(SnapshotError::from)?;
-        Ok(Received { head: checked.ok_or(BackupError::Damaged)?.content.head, state })
+        let content = checked.ok_or(BackupError::Damaged)?.content;
+        // The digest of an increment is that of its changes.
+        if is_full && crate::digest(&state) != content.digest {
+            return Err(SnapshotError::OtherState.into());
+        }
+        Ok(Received { head: content.head, state })
     }
 
     fn must_be_of(&self, index: u64) -> Result<(), BackupError> {
