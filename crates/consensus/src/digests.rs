@@ -31,11 +31,6 @@ pub struct HourlyDigest {
 }
 
 impl HourlyDigest {
-    /// Tells whether two nodes had different states at one index.
-    pub(crate) fn contradicts(self, other: Self) -> bool {
-        self.index == other.index && self.digest != other.digest
-    }
-
     pub(crate) fn write(self, to: &mut pb::LocalStatusResponse) {
         (to.digest_index, to.digest) = (self.index, self.digest.to_vec().into());
     }
@@ -99,10 +94,11 @@ pub(crate) async fn run(inner: Weak<Inner>, digests: Arc<Digests>) {
 }
 
 impl Inner {
-    /// Compares the last digest with those of the members that have one at the same index.
-    pub(crate) async fn compare_digests(&self) {
+    /// Compares the last digest with those of the members that have one at the same index, and answers the
+    /// members that differ. For all others their last comparison counts.
+    pub(crate) async fn compare_digests(&self) -> BTreeSet<NodeId> {
         let digests = &self.publisher.digests;
-        let Some(own) = digests.last() else { return };
+        let Some(own) = digests.last() else { return BTreeSet::new() };
         let members = self.members();
         let others = members.keys().copied().filter(|id| *id != self.id);
         let told =
@@ -111,7 +107,7 @@ impl Inner {
         let mut differing = lock(&digests.differing);
         differing.retain(|id| members.contains_key(id));
         for (id, other) in told.filter(|(_, other)| other.index == own.index) {
-            if !own.contradicts(other) {
+            if other == own {
                 differing.remove(&id);
             } else if differing.insert(id) {
                 tracing::error!(
@@ -122,5 +118,6 @@ impl Inner {
                 );
             }
         }
+        differing.clone()
     }
 }

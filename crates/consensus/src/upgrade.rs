@@ -20,7 +20,7 @@
 //!
 //! Each step can be made again, and a member that has made the last one is left alone.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
@@ -30,7 +30,6 @@ use proto::raft::v1 as pb;
 use state::{Command, Level, Levels, Refusal, SetLevel, Touch};
 use types::{ApiError, NodeId};
 
-use crate::digests::HourlyDigest;
 use crate::holdings::CompactionError;
 use crate::level::LevelReport;
 use crate::propose::ProposeError;
@@ -70,6 +69,8 @@ pub struct UpgradeStatus {
     pub held: bool,
     /// Every member, by id, or the reason why its levels are not known.
     pub nodes: BTreeMap<NodeId, Result<NodeLevels, String>>,
+    /// Value of [`Replica::differing_members`].
+    pub differing: BTreeSet<NodeId>,
 }
 
 /// The release and the levels of one member.
@@ -79,8 +80,6 @@ pub struct NodeLevels {
     pub version: String,
     /// The member's word about levels.
     pub report: LevelReport,
-    /// The member's last digest.
-    pub digest: Option<HourlyDigest>,
 }
 
 impl UpgradeStatus {
@@ -101,19 +100,13 @@ impl UpgradeStatus {
         self.nodes.values().filter_map(|node| node.as_ref().ok())
     }
 
-    /// Refuses a rise while two members have different states: the new release may be the cause.
+    /// Refuses a rise while members have different states: the new release may be the cause.
     fn must_agree(&self) -> Result<(), UpgradeError> {
-        let digests = || self.nodes.iter().filter_map(|(id, node)| Some((id, node.as_ref().ok()?.digest?)));
-        for (one, digest) in digests() {
-            if let Some((other, _)) = digests().find(|(_, other)| digest.contradicts(*other)) {
-                return Err(UpgradeError::NotAllowed(format!(
-                    "nodes {one} and {other} have different states at log index {}. `conclave cluster digest` shows \
-                     which node stands alone: replace it. Nothing was changed",
-                    digest.index
-                )));
-            }
-        }
-        Ok(())
+        let Some(other) = self.differing.first() else { return Ok(()) };
+        Err(UpgradeError::NotAllowed(format!(
+            "node {other} has another state than the node that was asked. `conclave cluster digest` shows which node \
+             stands alone: replace it. Nothing was changed"
+        )))
     }
 
     /// Refuses a level that a member does not know, or may not know.
@@ -121,7 +114,7 @@ impl UpgradeStatus {
         for (id, node) in &self.nodes {
             let why = match node {
                 Ok(NodeLevels { report, .. }) if report.known.has(level) => continue,
-                Ok(NodeLevels { version, report, .. }) => {
+                Ok(NodeLevels { version, report }) => {
                     format!("node {id} runs conclave {version}, which knows {} and not level {level}", report.known)
                 }
                 Err(why) => format!(
@@ -326,21 +319,21 @@ impl Inner {
 
     async fn upgrade_status(&self) -> UpgradeStatus {
         let nodes = self.members().into_keys().map(|id| async move { (id, self.levels_of(id).await) });
-        let nodes = join_all(nodes).await.into_iter().collect();
+        let (nodes, differing) = tokio::join!(join_all(nodes), self.compare_digests());
+        let nodes = nodes.into_iter().collect();
         let published = self.publisher.current();
-        UpgradeStatus { level: published.state.level(), held: published.state.level_is_held(), nodes }
+        UpgradeStatus { level: published.state.level(), held: published.state.level_is_held(), nodes, differing }
     }
 
     async fn levels_of(&self, id: NodeId) -> Result<NodeLevels, String> {
         if id == self.id {
-            let digest = self.publisher.digests.last();
-            return Ok(NodeLevels { version: self.version.to_owned(), report: self.level_report(), digest });
+            return Ok(NodeLevels { version: self.version.to_owned(), report: self.level_report() });
         }
         let peer = self.peer_status_of(id).await.map_err(|error| error.to_string())?;
         if peer.sealed {
             return Err(format!("node {id} is sealed"));
         }
-        Ok(NodeLevels { version: peer.version, report: peer.status.levels, digest: peer.status.digest })
+        Ok(NodeLevels { version: peer.version, report: peer.status.levels })
     }
 
     /// Waits until every member that answers has written a level down, but not for ever.
@@ -402,11 +395,12 @@ mod tests {
             in_files: Level(2),
             steady: Duration::from_hours(hours),
         };
-        Ok(NodeLevels { version: "0.9.1".to_owned(), report, digest: None })
+        Ok(NodeLevels { version: "0.9.1".to_owned(), report })
     }
 
     fn status<const N: usize>(nodes: [Result<NodeLevels, String>; N]) -> UpgradeStatus {
-        UpgradeStatus { level: Level(2), held: false, nodes: (1..).map(NodeId).zip(nodes).collect() }
+        let nodes = (1..).map(NodeId).zip(nodes).collect();
+        UpgradeStatus { level: Level(2), held: false, nodes, differing: BTreeSet::new() }
     }
 
     #[test]

@@ -53,7 +53,7 @@ impl From<UpgradeStatus> for UpgradeOutput {
         let (level, held, rises_in) = (status.level.0, status.held, status.rises_in());
         let node = |(id, node): (NodeId, Result<consensus::NodeLevels, String>)| NodeLevels {
             id,
-            result: node.map(|consensus::NodeLevels { version, report, .. }| KnownLevels {
+            result: node.map(|consensus::NodeLevels { version, report }| KnownLevels {
                 version,
                 oldest: report.known.oldest.0,
                 newest: report.known.newest.0,

@@ -125,14 +125,15 @@ async fn members_compare_their_states_each_hour_and_a_difference_keeps_the_level
         *lock(&cluster.node(3).inner.publisher.digests.last) = Some(digest);
         let node = cluster.node(1);
         // A peer may answer too late for one comparison.
-        while !node.differing_members().iter().eq(differing) {
-            node.inner.compare_digests().await;
-        }
+        let compared = async { while !node.inner.compare_digests().await.iter().eq(differing) {} };
+        tokio::time::timeout(LIMIT, compared).await.expect("the digests are compared");
     };
     tell(HourlyDigest { digest: [0; 32], ..right }, &[NodeId(3)]).await;
-    let said = refused(cluster.node(1).finalize_upgrade().await);
-    assert!(said.starts_with("nodes 1 and 3 have different states"), "{said}");
     assert_eq!(look_of_leader(&cluster).await.local_state().state.level(), Level::FIRST);
+    // The difference counts on while the digests are of different hours.
+    tell(HourlyDigest { index: right.index + 1, ..right }, &[NodeId(3)]).await;
+    let said = refused(cluster.node(1).finalize_upgrade().await);
+    assert!(said.starts_with("node 3 has another state"), "{said}");
 
     tell(right, &[]).await;
     assert_eq!(cluster.node(1).finalize_upgrade().await.unwrap().level, SECOND);

@@ -8,7 +8,7 @@ use types::{ErrorCode, GrpcStatus};
 
 use super::Sheet;
 
-/// Bounds of the times of requests and syncs, in seconds. A request ends at the last one.
+/// Bounds of the times of requests and syncs, in seconds. The last bound is the deadline of a request.
 const SECONDS: [f64; 12] = [0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1.0, 2.5, 10.0];
 
 /// Counts requests, and passes their records on to the log.
