@@ -6,7 +6,7 @@ use std::time::Duration;
 use state::{Bootstrap, Command, Level, Levels, SetLevel};
 use types::NodeId;
 
-use super::harness::{Cluster, FAST, LIMIT, bootstrap, member, proposal};
+use super::harness::{Cluster, FAST, LIMIT, bootstrap, create, member, proposal};
 use super::membership::until;
 use crate::boots::lock;
 use crate::replica::Tuning;
@@ -89,7 +89,8 @@ async fn the_level_rises_when_all_can_and_falls_until_the_old_program_starts_aga
     let in_files: Vec<_> = reverted.nodes.values().map(|node| node.as_ref().unwrap().report.in_files).collect();
     assert_eq!(in_files, [Level::FIRST; 3]);
     replace_program(&mut cluster, 3, Levels::UNNAMED).await;
-    cluster.write(3, "after-the-way-back").await;
+    // After a fall the cluster takes only proposals that were decided on a newer state.
+    cluster.node(3).propose_own(create("after-the-way-back").command, LIMIT).await.unwrap().outcome.unwrap();
     assert!(cluster.sees(1, "through-the-old-one").await);
     cluster.converge().await;
 }
