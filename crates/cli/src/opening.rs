@@ -92,5 +92,6 @@ fn shares(keyring: &Keyring) -> anyhow::Result<Shamir> {
         let number = shares.len() + 1;
         shares.push(Share::parse(&share).map_err(|error| anyhow::anyhow!("share {number}: it {error}"))?);
     }
+    anyhow::ensure!(!shares.is_empty(), "no share is given. The backup opens with {}", opens_with(keyring));
     Ok(Shamir::from_shares(shares, None)?)
 }
