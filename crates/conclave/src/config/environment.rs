@@ -7,9 +7,9 @@ use cli::failure::Usage;
 use toml::{Table, Value};
 
 const ENV_PREFIX: &str = "CONCLAVE_";
-const SECTIONS: [&str; 14] = [
-    "node", "cluster", "client", "peer", "keys", "tls", "raft", "storage", "limits", "reads", "rotation", "oidc",
-    "metrics", "log",
+const SECTIONS: [&str; 15] = [
+    "node", "cluster", "client", "peer", "keys", "tls", "raft", "storage", "audit", "limits", "reads", "rotation",
+    "oidc", "metrics", "log",
 ];
 
 /// The variables that are text. Others are refused where they would replace a value.
@@ -62,4 +62,18 @@ pub(super) fn replace(table: &mut Table, name: &str, value: String) -> anyhow::R
     };
     section.insert(key, value);
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::Config;
+
+    #[test]
+    fn variables_reach_every_section_of_the_configuration() {
+        // The refusal of an unknown section names all that there are.
+        let refused = toml::from_str::<Config>("unknown = 1").unwrap_err();
+        let named: Vec<&str> = refused.message().split('`').skip(3).step_by(2).collect();
+        assert_eq!(named, SECTIONS);
+    }
 }
