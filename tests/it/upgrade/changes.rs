@@ -34,7 +34,7 @@ pub(super) async fn leave_equal_states(cluster: &Cluster) -> Result<()> {
 }
 
 fn of_secret(name: &str, key: &str) -> Vec<Call> {
-    let [first, second] = [(); 2].map(|()| Uuid::new_v4().to_string());
+    let [first, second, third] = [(); 3].map(|()| Uuid::new_v4().to_string());
     let calls = [
         ("PutSecretValue", json!({"ClientRequestToken": second, "SecretString": "two"})),
         ("GetSecretValue", json!({})),
@@ -45,7 +45,7 @@ fn of_secret(name: &str, key: &str) -> Vec<Call> {
         ("DeleteResourcePolicy", json!({})),
         ("ReplicateSecretToRegions", json!({"AddReplicaRegions": [{"Region": "us-west-2"}]})),
         ("RemoveRegionsFromReplication", json!({"RemoveReplicaRegions": ["us-west-2"]})),
-        ("UpdateSecret", json!({"Description": "changed", "KmsKeyId": key})),
+        ("UpdateSecret", json!({"ClientRequestToken": third, "Description": "changed", "KmsKeyId": key})),
         ("DeleteSecret", json!({})),
         ("RestoreSecret", json!({})),
     ];
