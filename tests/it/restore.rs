@@ -169,7 +169,7 @@ fn refuses_what_does_not_open(node: &Restored<'_>, backup: &Path, place: &Path) 
     }
 }
 
-/// Whatever a killed restore has left is whole, or no node starts with it.
+/// The files that a killed restore has left are whole, or no node starts with them.
 fn killed_restores_leave_no_node(node: &Restored<'_>, backup: &Path) {
     for _ in 0..count("CONCLAVE_TEST_RESTORE_KILLS", KILLS) {
         let mut command = node.restore(backup, &node.keyfile()).command();
