@@ -142,7 +142,11 @@ fn delete(number: u32) -> Call {
 }
 
 fn describe(description: &str) -> Call {
-    Call::secrets("UpdateSecret", &json!({"SecretId": name(0), "Description": description}))
+    let token = Uuid::new_v4().to_string();
+    Call::secrets(
+        "UpdateSecret",
+        &json!({"SecretId": name(0), "ClientRequestToken": token, "Description": description}),
+    )
 }
 
 fn say(line: std::fmt::Arguments<'_>) -> Result<()> {

@@ -27,6 +27,8 @@ use tonic::transport::Channel;
 use uuid::Uuid;
 
 const NODES: usize = 3;
+/// Versions that a secret may have: the runs put more to each than the usual quota allows in a day.
+const VERSIONS: u64 = 1_000;
 /// Pause between two changes of the secret that all watch.
 const PAUSE: Duration = Duration::from_millis(100);
 /// The least rate of puts with watchers, as a part of the rate without.
@@ -82,6 +84,7 @@ async fn run(args: &Args) -> Result<()> {
     setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum })?;
 
     let cluster = Cluster::start(NODES)?;
+    cluster.client()?.set_quota("versions-per-secret", VERSIONS).await?;
     let clients = cluster.ids()?.iter().map(|id| cluster.secrets(*id)).collect::<Result<Vec<_>>>()?;
     let mut client = clients.first().context("there is no node")?.clone();
     for number in 0..args.watchers {
