@@ -20,6 +20,8 @@ use tokio::task::JoinSet;
 use uuid::Uuid;
 
 const NODES: usize = 3;
+/// Secrets that the region may have: a million are beyond the usual quota.
+const SECRETS_PER_REGION: u64 = 10_000_000;
 /// Secrets whose calls are in memory at once.
 const PART: usize = 10_000;
 /// Clients that write meanwhile.
@@ -72,6 +74,7 @@ const fn verdict(is_good: bool) -> &'static str {
 
 async fn run(args: &Args) -> Result<()> {
     let cluster = Cluster::start(NODES)?;
+    cluster.client()?.set_quota("secrets-per-region", SECRETS_PER_REGION).await?;
     let root = cluster.signed(cluster.leader(None).await?)?;
     let value = "v".repeat(args.value_bytes.into());
     let mut left = usize::try_from(args.secrets)?;
