@@ -27,7 +27,11 @@ use crate::canary::expect_clean;
 const WRITES: usize = 150;
 /// Times that a permission is taken away; `CONCLAVE_TEST_WATCHED_REVOCATIONS` names another number.
 const REVOCATIONS: usize = 5;
+/// Watched secrets, unless there are more writes than so many to each.
 const SECRETS: usize = 20;
+const WRITES_TO_EACH: usize = 100;
+/// Versions that a secret may have, for those that get more writes by chance.
+const VERSIONS: u64 = 1_000;
 const PREFIX: &str = "watched/";
 /// Name of the secret that ends a watch.
 const END: &str = "watched/end";
@@ -249,7 +253,10 @@ fn is_end(event: &Event) -> bool {
 async fn a_watcher_misses_nothing_while_nodes_die_and_goes_on_after_a_restart_of_all() {
     let cluster = Cluster::start(3).unwrap();
     let (ids, nodes) = (cluster.ids().unwrap(), nodes(&cluster));
-    let names: Vec<String> = (0..SECRETS).map(|number| format!("{PREFIX}{number}")).collect();
+    let writes = number("CONCLAVE_TEST_WATCHED_WRITES", WRITES);
+    let secrets = SECRETS.max(writes / WRITES_TO_EACH);
+    cluster.client().unwrap().set_quota("versions-per-secret", VERSIONS).await.unwrap();
+    let names: Vec<String> = (0..secrets).map(|number| format!("{PREFIX}{number}")).collect();
     for name in &names {
         create(&nodes, name).await;
     }
@@ -258,13 +265,13 @@ async fn a_watcher_misses_nothing_while_nodes_die_and_goes_on_after_a_restart_of
     let mut random = fastrand::Rng::with_seed(seed);
     let mut follower = Follower::new(nodes.clone());
     follower.until(|event| matches!(event, Event::Synced(_))).await;
-    assert_eq!(follower.known.len(), SECRETS);
+    assert_eq!(follower.known.len(), secrets);
     let following = tokio::spawn(async move {
         follower.until(is_end).await;
         follower
     });
 
-    let writes = number("CONCLAVE_TEST_WATCHED_WRITES", WRITES).div_ceil(2 * ids.len());
+    let writes = writes.div_ceil(2 * ids.len());
     let canary = format!("canary-{}", Uuid::new_v4().simple());
     let mut versions = BTreeMap::new();
     for id in &ids {
@@ -273,7 +280,7 @@ async fn a_watcher_misses_nothing_while_nodes_die_and_goes_on_after_a_restart_of
                 cluster.kill_9(&[*id]).unwrap();
             }
             for _ in 0..writes {
-                let name = &names[random.usize(..SECRETS)];
+                let name = &names[random.usize(..secrets)];
                 versions.insert(name.clone(), put(&nodes, name, &canary).await);
             }
         }
@@ -288,7 +295,7 @@ async fn a_watcher_misses_nothing_while_nodes_die_and_goes_on_after_a_restart_of
 
     // Nobody watches while some of the secrets change and all nodes begin anew from their checkpoints.
     follower.stream = None;
-    let changed: BTreeSet<&String> = names.iter().take(SECRETS / 2).collect();
+    let changed: BTreeSet<&String> = names.iter().take(secrets / 2).collect();
     for name in &changed {
         put(&nodes, name, &canary).await;
     }
@@ -316,14 +323,14 @@ async fn a_watcher_misses_nothing_while_nodes_die_and_goes_on_after_a_restart_of
 async fn a_watcher_is_told_of_no_change_after_its_permission_was_taken_away() {
     let cluster = Cluster::start(3).unwrap();
     let (ids, nodes) = (cluster.ids().unwrap(), nodes(&cluster));
-    create(&nodes, PREFIX).await;
     let (identity, user_name) = (cluster.client().unwrap().identity(), "ann".to_owned());
     identity.create_user(CreateUserRequest { user_name: user_name.clone(), ..Default::default() }).await.unwrap();
     let bind = ["iam", "bind-certificate", "--certificate-uri", URI, "--user-name", "ann"];
     cluster.conclave(bind).run().unwrap().success().unwrap();
     let policy_name = "own".to_owned();
     for turn in 0..number("CONCLAVE_TEST_WATCHED_REVOCATIONS", REVOCATIONS) {
-        let (user_name, policy_name) = (user_name.clone(), policy_name.clone());
+        let (user_name, policy_name, name) = (user_name.clone(), policy_name.clone(), format!("{PREFIX}{turn}"));
+        create(&nodes, &name).await;
         let allow = PutUserPolicyRequest {
             user_name: user_name.clone(),
             policy_name: policy_name.clone(),
@@ -331,15 +338,14 @@ async fn a_watcher_is_told_of_no_change_after_its_permission_was_taken_away() {
         };
         identity.put_user_policy(allow).await.unwrap();
         let mut watcher = SecretsClient::new(cluster.channel_by(ids[turn % ids.len()], URI).unwrap());
-        let request =
-            pb::WatchSecretsRequest { secret_ids: vec![PREFIX.to_owned()], ..pb::WatchSecretsRequest::default() };
+        let request = pb::WatchSecretsRequest { secret_ids: vec![name.clone()], ..pb::WatchSecretsRequest::default() };
         let mut stream = watcher.watch_secrets(request).await.unwrap().into_inner();
         let mut next = async || stream.message().await.unwrap().unwrap().event.unwrap();
         assert!(matches!(next().await, Event::Changed(_)));
         assert!(matches!(next().await, Event::Synced(_)));
 
         identity.delete_user_policy(DeleteUserPolicyRequest { user_name, policy_name }).await.unwrap();
-        let later = requests::put_secret_value(PREFIX, &Uuid::new_v4().to_string(), "later");
+        let later = requests::put_secret_value(&name, &Uuid::new_v4().to_string(), "later");
         nodes[(turn + 1) % nodes.len()].clone().put_secret_value(later).await.unwrap();
         let told = timeout(AT_LAST, async {
             loop {
@@ -350,6 +356,6 @@ async fn a_watcher_is_told_of_no_change_after_its_permission_was_taken_away() {
             }
         });
         let told = told.await.expect("the watcher hears of it");
-        assert!(matches!(&told, Event::Gone(gone) if gone.name == PREFIX), "turn {turn}: {told:?}");
+        assert!(matches!(&told, Event::Gone(gone) if gone.name == name), "turn {turn}: {told:?}");
     }
 }
