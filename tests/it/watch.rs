@@ -267,7 +267,8 @@ async fn a_watcher_misses_nothing_while_nodes_die_and_goes_on_after_a_restart_of
     follower.until(|event| matches!(event, Event::Synced(_))).await;
     assert_eq!(follower.known.len(), secrets);
     let following = tokio::spawn(async move {
-        follower.until(is_end).await;
+        // The writes take as long as they take.
+        while !is_end(&follower.next().await) {}
         follower
     });
 
@@ -288,7 +289,7 @@ async fn a_watcher_misses_nothing_while_nodes_die_and_goes_on_after_a_restart_of
         cluster.settled().await.unwrap();
     }
     create(&nodes, END).await;
-    let mut follower = following.await.unwrap();
+    let mut follower = timeout(AT_LAST, following).await.expect("the watch tells all").unwrap();
     for (name, version) in &versions {
         assert_eq!(follower.known.get(name), Some(version), "{name}");
     }
