@@ -76,7 +76,7 @@ pub struct NewAuthority {
     pub number: u32,
     /// See [`Authority::certificate`].
     pub certificate: Arc<str>,
-    /// See [`Authority::key`].
+    /// The private key, sealed under the barrier.
     pub key: Arc<[u8]>,
     /// See [`FormerAuthority::successor`]; absent for the first one.
     pub by_former: Option<Arc<str>>,

@@ -27,7 +27,7 @@ pub(crate) struct SnapshotCheck {
 pub struct Checked {
     /// The position of the state in the log.
     pub head: Head,
-    /// The digest of the records. For a whole state it is that of [`crate::digest`].
+    /// The digest of the records. For a whole state it is that of [`crate::digest()`].
     pub digest: [u8; 32],
     counts: BTreeMap<RecordKind, u64>,
 }
