@@ -24,6 +24,9 @@ const MODULES: &[(&str, &str)] = &[
     ("backups", "conclave/cluster/v1/backups.proto"),
     ("rotations", "conclave/rotations/v1/rotations.proto"),
     ("audit", "conclave/audit/v1/audit.proto"),
+    ("monitoring", "conclave/monitoring/v1/monitoring.proto"),
+    ("topics", "conclave/topics/v1/topics.proto"),
+    ("logs", "conclave/logs/v1/logs.proto"),
 ];
 /// Members that only AWS has.
 const ONLY_AWS: &str = "only_aws.proto";
@@ -37,6 +40,9 @@ const AWS_SERVICES: &[(&str, &str)] = &[
     ("conclave.identity.v1.OidcProviders", "iam"),
     ("conclave.identity.v1.Sessions", "sts"),
     ("conclave.audit.v1.Audit", "cloudtrail"),
+    ("conclave.monitoring.v1.Monitoring", "monitoring"),
+    ("conclave.topics.v1.Topics", "sns"),
+    ("conclave.logs.v1.Logs", "logs"),
 ];
 /// Operations of those services that AWS does not have.
 const NOT_OF_AWS: &[&str] = &[
@@ -62,11 +68,15 @@ const SPELLINGS: &[(&str, &str)] = &[
     ("ReplicationRoleArn", "ReplicationRoleARN"),
     ("RotationLambdaArn", "RotationLambdaARN"),
     ("TrailArn", "TrailARN"),
+    ("OkActions", "OKActions"),
     // CloudTrail has both spellings in one API.
     ("TrailList", "trailList"),
     ("TrailNameList", "trailNameList"),
     ("IncludeShadowTrails", "includeShadowTrails"),
 ];
+/// The package whose service spells `ResourceARN`, and the one whose members begin with a small letter.
+const CLOUDWATCH: &str = "conclave.monitoring.v1";
+const LOGS: &str = "conclave.logs.v1";
 /// Secret members of requests. They are zeroed after use.
 const SECRET: &[&str] = &[
     "authentication_code1",
@@ -83,7 +93,7 @@ const SECRET: &[&str] = &[
     "web_identity_token",
 ];
 /// Members that are no secrets and yet are not printed, beside encryption contexts.
-const UNPRINTED: &[&str] = &["grant_token", "grant_tokens"];
+const UNPRINTED: &[&str] = &["endpoint", "grant_token", "grant_tokens"];
 /// Members of requests and answers that the audit trail may show, by AWS's names. A member that is not here stays out of
 /// every record, those of its structure too.
 const RECORDED: &[&str] = &[
@@ -94,7 +104,12 @@ const RECORDED: &[&str] = &[
     "AccountId",
     "ActionName",
     "ActionNames",
+    "ActionsEnabled",
     "AddReplicaRegions",
+    "AlarmActions",
+    "AlarmName",
+    "AlarmNames",
+    "AlarmRule",
     "AliasName",
     "AllAccounts",
     "AllowCidrs",
@@ -106,6 +121,7 @@ const RECORDED: &[&str] = &[
     "AssumedRoleUser",
     "AtOnce",
     "AttributeKey",
+    "AttributeName",
     "AttributeValue",
     "AttachmentCount",
     "Authority",
@@ -119,6 +135,7 @@ const RECORDED: &[&str] = &[
     "ClientID",
     "ClientIDList",
     "ClientRequestToken",
+    "ComparisonOperator",
     "Constraints",
     "CreateDate",
     "CreationDate",
@@ -128,12 +145,14 @@ const RECORDED: &[&str] = &[
     "CrossAccountReplicaARN",
     "CustomerMasterKeySpec",
     "Database",
+    "DatapointsToAlarm",
     "DefaultVersionId",
     "DeletionDate",
     "Description",
     "DestinationEncryptionAlgorithm",
     "DestinationEncryptionContext",
     "DestinationKeyId",
+    "Dimensions",
     "DryRun",
     "Duration",
     "DurationSeconds",
@@ -147,6 +166,7 @@ const RECORDED: &[&str] = &[
     "EndTime",
     "EndpointUrl",
     "ErrorCode",
+    "EvaluationPeriods",
     "EventCategory",
     "EverySeconds",
     "ExcludeLowercase",
@@ -154,6 +174,7 @@ const RECORDED: &[&str] = &[
     "ExcludePunctuation",
     "ExcludeUppercase",
     "Expiration",
+    "ExtendedStatistic",
     "ExternalId",
     "Filters",
     "ForceDeleteWithoutRecovery",
@@ -163,12 +184,14 @@ const RECORDED: &[&str] = &[
     "GranteePrincipal",
     "GranteeServicePrincipal",
     "Group",
+    "GroupBy",
     "GroupId",
     "GroupName",
     "IncludeDeprecated",
     "IncludeKeyMaterial",
     "IncludePlannedDeletion",
     "IncludeSpace",
+    "InsufficientDataActions",
     "IsAttachable",
     "IsDefaultVersion",
     "KeepSeconds",
@@ -186,13 +209,18 @@ const RECORDED: &[&str] = &[
     "MaxItems",
     "MaxResults",
     "MaxSessionDuration",
+    "MessageId",
+    "MetricName",
+    "Month",
     "MoveToVersionId",
     "MultiRegion",
     "Name",
+    "Namespace",
     "NewGroupName",
     "NewPath",
     "NewUserName",
     "NumberOfBytes",
+    "OKActions",
     "OnlyAttached",
     "OpenIDConnectProviderArn",
     "Operations",
@@ -202,6 +230,7 @@ const RECORDED: &[&str] = &[
     "Path",
     "PathPrefix",
     "PendingWindowInDays",
+    "Period",
     "PermissionsBoundary",
     "PermissionsBoundaryArn",
     "PermissionsBoundaryType",
@@ -217,6 +246,7 @@ const RECORDED: &[&str] = &[
     "PolicyUsageFilter",
     "PolicyVersion",
     "PrincipalArn",
+    "Protocol",
     "ProviderId",
     "RecoveryWindowInDays",
     "Region",
@@ -226,6 +256,8 @@ const RECORDED: &[&str] = &[
     "ReplicationRoleARN",
     "RequireEachIncludedType",
     "Resource",
+    "ResourceARN",
+    "ResourceArn",
     "ResourceArns",
     "ResourceOwners",
     "ResourcePolicy",
@@ -257,17 +289,24 @@ const RECORDED: &[&str] = &[
     "SourceKeyId",
     "Stages",
     "StartTime",
+    "StateReason",
+    "StateValue",
+    "Statistic",
     "Status",
+    "SubscriptionArn",
     "TagKey",
     "TagKeys",
     "TagValue",
     "Tags",
     "TargetKeyId",
+    "Threshold",
     "ThumbprintList",
     "TimeoutMs",
     "TlsMode",
+    "TopicArn",
     "TrailName",
     "TransitiveTagKeys",
+    "TreatMissingData",
     "UpdateDate",
     "Url",
     "User",
@@ -281,6 +320,15 @@ const RECORDED: &[&str] = &[
     "VirtualMFADevice",
     "VirtualMFADeviceName",
     "WindowInDays",
+    "endTime",
+    "filterName",
+    "filterPattern",
+    "logGroupName",
+    "metricName",
+    "metricNamespace",
+    "metricTransformations",
+    "metricValue",
+    "startTime",
     "trailNameList",
 ];
 /// Members without `optional` that are present when they are empty: AWS lets them be empty, and requires them.
@@ -292,6 +340,8 @@ const PRESENT_WHEN_EMPTY: &[&str] = &[
     "conclave.keys.v1.Tag.tag_value",
     "conclave.identity.v1.Tag.key",
     "conclave.identity.v1.Tag.value",
+    "conclave.monitoring.v1.Tag.value",
+    "conclave.topics.v1.Tag.value",
     "conclave.identity.v1.ContextEntry.context_key_name",
     "conclave.identity.v1.ContextEntry.context_key_type",
     "conclave.identity.v1.UpdateOidcProviderThumbprintRequest.thumbprint_list",
@@ -471,6 +521,8 @@ impl Generator {
             Kind::Enum(_) if !inner.is_list() => member("String", "Text"),
             Kind::Bytes => member("Vec<u8>", "Blob"),
             Kind::Bool => member("bool", "Flag"),
+            Kind::Double if inner.is_list() => member("Vec<f64>", "Numbers"),
+            Kind::Double => member("f64", "Number"),
             Kind::Int32 | Kind::Int64 | Kind::Uint32 | Kind::Uint64 => member("i64", "Whole"),
             _ => Err(format!("{}: no request has a member of this type yet", field.full_name()).into()),
         }
@@ -637,6 +689,7 @@ fn row(field: &FieldDescriptor) -> String {
         Kind::Bytes => "Blob",
         Kind::Bool => "Flag",
         Kind::Int32 => "Whole32",
+        Kind::Double => "Number",
         Kind::Message(message) if is_timestamp(&message) => "Moment",
         Kind::Message(_) => "Message",
         _ => "Whole",
@@ -694,7 +747,12 @@ fn operation_name(method: &MethodDescriptor) -> String {
 
 /// The name of a member in AWS's API.
 fn aws_name(field: &FieldDescriptor) -> String {
-    in_aws_words(field.name())
+    let name = in_aws_words(field.name());
+    match field.parent_message().package_name() {
+        CLOUDWATCH if name == "ResourceArn" => "ResourceARN".to_owned(),
+        LOGS => with_small_letter(&name),
+        _ => name,
+    }
 }
 
 fn in_aws_words(name: &str) -> String {

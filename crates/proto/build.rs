@@ -20,6 +20,9 @@ const FILES: &[&str] = &[
     "conclave/rotator/v1/rotator.proto",
     "conclave/rotations/v1/rotations.proto",
     "conclave/audit/v1/audit.proto",
+    "conclave/monitoring/v1/monitoring.proto",
+    "conclave/topics/v1/topics.proto",
+    "conclave/logs/v1/logs.proto",
     "conclave/raft/v1/raft.proto",
 ];
 

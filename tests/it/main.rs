@@ -4,6 +4,7 @@
 //! ignored. Each test has a cluster of its own and holds several assertions, because a cluster takes seconds.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
+mod alarms;
 mod ansible;
 mod api;
 mod audit;

@@ -33,6 +33,10 @@ pub enum Slot<'a> {
     Flag(&'a mut Option<bool>),
     /// A whole number.
     Whole(&'a mut Option<i64>),
+    /// A number with a fraction.
+    Number(&'a mut Option<f64>),
+    /// A list of such numbers.
+    Numbers(&'a mut Option<Vec<f64>>),
     /// Bytes.
     Blob(&'a mut Option<Vec<u8>>),
     /// A moment.
@@ -55,6 +59,8 @@ impl Slot<'_> {
             Self::Secret(value) => value.is_some(),
             Self::Flag(flag) => flag.is_some(),
             Self::Whole(number) => number.is_some(),
+            Self::Number(number) => number.is_some(),
+            Self::Numbers(numbers) => numbers.is_some(),
             Self::Blob(bytes) => bytes.is_some(),
             Self::Moment(moment) => moment.is_some(),
             Self::Texts(texts) => texts.is_some(),
@@ -71,6 +77,8 @@ impl Slot<'_> {
             Self::Secret(value) => _ = value.get_or_insert_with(|| Plaintext::new(Vec::new())),
             Self::Flag(flag) => _ = flag.get_or_insert_default(),
             Self::Whole(number) => _ = number.get_or_insert_default(),
+            Self::Number(number) => _ = number.get_or_insert_default(),
+            Self::Numbers(numbers) => _ = numbers.get_or_insert_default(),
             Self::Blob(bytes) => _ = bytes.get_or_insert_default(),
             Self::Moment(moment) => _ = moment.get_or_insert_default(),
             Self::Texts(texts) => _ = texts.get_or_insert_default(),

@@ -53,6 +53,8 @@ pub enum Value<'a> {
     Flag(bool),
     /// A whole number.
     Whole(u64),
+    /// A finite number with a fraction.
+    Number(f64),
     /// A moment.
     Moment(Timestamp),
     /// A structure.
@@ -237,6 +239,7 @@ told! {
     KeyId: |id| Value::Shown(id);
     NodeId: |id| Value::Whole(id.0);
     bool: |flag| Value::Flag(*flag);
+    f64: |number| Value::Number(*number);
     u16: |number| Value::Whole(u64::from(*number));
     u32: |number| Value::Whole(u64::from(*number));
     u64: |number| Value::Whole(*number);
@@ -244,10 +247,11 @@ told! {
     Timestamp: |moment| Value::Moment(*moment);
     BTreeMap<String, String>: |pairs| Value::Map(pairs);
     BTreeMap<&'static str, u64>: |pairs| Value::Map(pairs);
+    BTreeMap<String, f64>: |pairs| Value::Map(pairs);
     Vec<(VersionId, Vec<StagingLabel>)>: |versions| Value::Map(versions);
 }
 
-impl Pairs for BTreeMap<String, String> {
+impl<T: Told> Pairs for BTreeMap<String, T> {
     fn each(&self, to: &mut dyn FnMut(&str, Value<'_>)) {
         self.iter().for_each(|(name, value)| to(name, value.told()));
     }

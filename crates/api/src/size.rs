@@ -36,7 +36,7 @@ fn size_of_value(value: Value<'_>) -> usize {
     let mut sum = 0;
     match value {
         Value::Absent => return 0,
-        Value::Flag(_) | Value::Whole(_) | Value::Moment(_) => {}
+        Value::Flag(_) | Value::Whole(_) | Value::Number(_) | Value::Moment(_) => {}
         Value::Text(text) | Value::Document(text) => sum = text.len(),
         Value::Shown(shown) => sum = shown.to_string().len(),
         Value::SecretText(secret) | Value::SecretBlob(secret) => sum = secret.len(),

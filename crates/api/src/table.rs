@@ -1,5 +1,7 @@
 //! Operations and messages, as far as fronts have to know them.
 
+use types::limits;
+
 use crate::{ABSENT, Absent, BY_PATH, OPERATIONS, RECORDED, STREAMS};
 
 /// An operation of the API.
@@ -64,6 +66,18 @@ pub struct Message {
     pub fields: &'static [Field],
 }
 
+impl Message {
+    /// Entries that the lists of the message may have together, over the AWS API.
+    pub fn most_entries(&self) -> usize {
+        match self.name {
+            "conclave.monitoring.v1.PutMetricDataRequest" | "conclave.monitoring.v1.GetMetricDataRequest" => {
+                limits::METRIC_REQUEST_ENTRIES
+            }
+            _ => limits::REQUEST_ENTRIES,
+        }
+    }
+}
+
 /// A field of a message.
 #[derive(Debug)]
 pub struct Field {
@@ -98,6 +112,8 @@ pub enum Kind {
     Whole32,
     /// `int64`, `uint32` or `uint64`.
     Whole,
+    /// `double`.
+    Number,
     /// An enumeration. Inputs and answers have the name of a value, which stands here at its number.
     Enumeration(&'static [&'static str]),
     /// `google.protobuf.Timestamp`.

@@ -55,7 +55,7 @@ pub use copies::{Contradiction, Parcel};
 pub use memory::MemoryTrail;
 pub use node_trail::{NodeTrail, TrailFigures, TrailOptions};
 pub use record::{
-    Actor, ActorKind, Decided, Failure, Federation, Kind, Record, Resource, Session, SessionIssuer, Value,
+    Actor, ActorKind, Decided, Failure, Federation, IN_BATCH, Kind, Record, Resource, Session, SessionIssuer, Value,
 };
 pub use run::Head;
 pub use search::{Attribute, Located, Page, Place, Search};

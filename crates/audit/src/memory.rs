@@ -1,11 +1,13 @@
 //! A trail in memory, for tests.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Mutex, PoisonError};
+
+use types::NodeId;
 
 use crate::record::Record;
 use crate::search::{Located, Page, Place, Search};
-use crate::trail::{Ticket, Trail, TrailFuture};
+use crate::trail::{Ticket, Trail, TrailFuture, Unavailable};
 
 /// Records that are kept; the oldest make room for new ones.
 const KEPT: usize = 4_096;
@@ -33,6 +35,19 @@ impl Trail for MemoryTrail {
         }
         records.push_back(Located { place: Place { time: record.time, node: 1, sequence }, event_id, record });
         Ticket::ended(Ok(()))
+    }
+
+    fn ends(&self) -> BTreeMap<NodeId, u64> {
+        self.records().last().map(|last| (NodeId(last.place.node), last.place.sequence)).into_iter().collect()
+    }
+
+    fn each_after(&self, _: NodeId, after: u64, to: &mut dyn FnMut(&Located) -> bool) -> Result<u64, Unavailable> {
+        let mut last = after;
+        self.records().iter().filter(|located| located.place.sequence > after).all(|located| {
+            last = located.place.sequence;
+            to(located)
+        });
+        Ok(last)
     }
 
     fn find<'a>(&'a self, search: &'a Search) -> TrailFuture<'a, Page> {

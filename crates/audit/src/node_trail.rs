@@ -178,11 +178,6 @@ impl NodeTrail {
         self.inner.catalog.head(self.inner.node)
     }
 
-    /// Number of the last record that is here of each node.
-    pub fn ends(&self) -> BTreeMap<NodeId, u64> {
-        self.inner.catalog.heads().into_iter().map(|(node, head)| (node, head.sequence)).collect()
-    }
-
     /// Records of all nodes that come after the known ones, for a peer; some of them if they are many. They are packed
     /// for a peer that keeps them so, see [`Self::keeps_packed`]. It blocks.
     ///
@@ -324,6 +319,14 @@ impl Trail for NodeTrail {
 
     fn take_unfinished(&self) -> Vec<Record> {
         self.inner.committer.take_unfinished()
+    }
+
+    fn ends(&self) -> BTreeMap<NodeId, u64> {
+        self.inner.catalog.heads().into_iter().map(|(node, head)| (node, head.sequence)).collect()
+    }
+
+    fn each_after(&self, node: NodeId, after: u64, to: &mut dyn FnMut(&Located) -> bool) -> Result<u64, Unavailable> {
+        self.inner.each_after(node, after, to)
     }
 
     fn find<'a>(&'a self, search: &'a Search) -> TrailFuture<'a, Page> {
@@ -566,6 +569,33 @@ impl Inner {
         gap.region.clone_from(&self.options.region);
         gap.count = missing.max(1);
         gap
+    }
+
+    fn each_after(
+        &self,
+        node: NodeId,
+        mut last: u64,
+        to: &mut dyn FnMut(&Located) -> bool,
+    ) -> Result<u64, Unavailable> {
+        let store = self.store_or_why()?;
+        let mut reader = Reader::new(&store);
+        loop {
+            let pass = |facts: &Facts, error: &ReadError| self.pass(facts, error);
+            let run = reader.readable_after(&self.catalog, node, last, pass).map_err(|error| unreadable(&error))?;
+            let Some(run) = run else { return Ok(last) };
+            for (sequence, frame) in run.frames().filter(|(sequence, _)| *sequence > last) {
+                // A record of another version is passed over.
+                let Some(record) = pb::Record::decode(message(frame)).ok().and_then(|record| record_of(record).ok())
+                else {
+                    continue;
+                };
+                let place = Place { time: record.time, node: node.0, sequence };
+                if !to(&Located { place, event_id: String::new(), record }) {
+                    return Ok(sequence);
+                }
+            }
+            last = run.facts.last();
+        }
     }
 
     fn own_after(&self, mut sequence: u64) -> Result<Vec<Located>, Unavailable> {

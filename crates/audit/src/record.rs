@@ -4,6 +4,9 @@ use std::net::IpAddr;
 
 use types::{AccountId, Timestamp, TlsDetails};
 
+/// Name of the detail that marks the record of one secret of a batch. The batch has a record of its own.
+pub const IN_BATCH: &str = "inBatch";
+
 /// A request that has ended, or an action of the cluster itself.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Record {
@@ -201,6 +204,7 @@ impl Record {
     /// `conclave.internal`.
     pub fn source(&self) -> String {
         match self.action.split_once(':') {
+            Some(("cloudwatch", _)) => "monitoring.amazonaws.com".to_owned(),
             Some((service, _)) if service != "conclave" => format!("{service}.amazonaws.com"),
             _ => "conclave.internal".to_owned(),
         }
@@ -244,6 +248,9 @@ impl Resource {
             ("iam", "policy") => "AWS::IAM::Policy",
             ("iam", "mfa") => "AWS::IAM::MFADevice",
             ("iam", "oidc-provider") => "AWS::IAM::OIDCProvider",
+            ("cloudwatch", _) => "AWS::CloudWatch::Alarm",
+            ("sns", _) => "AWS::SNS::Topic",
+            ("logs", _) => "AWS::Logs::LogGroup",
             _ => "Conclave::Object",
         };
         // Names of secrets and providers have slashes of their own; those of identities stand behind their paths.

@@ -125,6 +125,7 @@ impl Attribute {
             | Self::ResourceType(text)
             | Self::ResourceName(text)
             | Self::AccessKeyId(text) => Some(text),
+            Self::EventSource(source) if source == "monitoring.amazonaws.com" => Some("cloudwatch"),
             Self::EventSource(source) => source.strip_suffix(".amazonaws.com"),
             Self::ErrorCode(code) => code.as_deref(),
             Self::EventId(_) | Self::ReadOnly(_) => None,

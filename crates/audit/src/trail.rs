@@ -1,15 +1,18 @@
 //! The port to the trail: records go in, and are found again.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use types::NodeId;
+
 use crate::commit::Committer;
 use crate::fate::Fate;
 use crate::record::Record;
-use crate::search::{Page, Search};
+use crate::search::{Located, Page, Search};
 
 /// Time for which the beginning of a request stays in the log at least. An answer that comes later waits for the record
 /// of its end.
@@ -70,6 +73,16 @@ pub trait Trail: Send + Sync {
     fn take_unfinished(&self) -> Vec<Record> {
         Vec::new()
     }
+
+    /// Number of the last record that is here of each node.
+    fn ends(&self) -> BTreeMap<NodeId, u64>;
+
+    /// Shows the records of a node after a number, in their order, until `to` answers false or there is no more. Returns
+    /// the number of the last record that was passed. The events have no ids. It blocks.
+    ///
+    /// # Errors
+    /// The trail cannot be read.
+    fn each_after(&self, node: NodeId, after: u64, to: &mut dyn FnMut(&Located) -> bool) -> Result<u64, Unavailable>;
 
     /// Finds records of all nodes, newest first.
     ///

@@ -15,13 +15,20 @@ pub(crate) enum AwsService {
     Iam,
     Sts,
     CloudTrail,
+    CloudWatch,
+    Sns,
+    Logs,
 }
 
-/// Protocol of a service's requests and answers.
+/// Protocol of a request. CloudWatch has three, and every other service one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Protocol {
     /// AWS JSON 1.1.
     Json,
+    /// AWS JSON 1.0.
+    Json10,
+    /// Smithy's RPC v2 in CBOR.
+    Cbor,
     /// A form, answered in XML.
     Query,
 }
@@ -31,6 +38,10 @@ pub(crate) enum Protocol {
 pub(crate) enum Format {
     /// AWS JSON 1.1.
     AwsJson,
+    /// AWS JSON 1.0.
+    AwsJson10,
+    /// CBOR.
+    Cbor,
     /// XML.
     Xml,
     /// The members of the XML, in JSON.
@@ -46,11 +57,13 @@ pub(crate) fn accepts_json(headers: &HeaderMap) -> bool {
 
 impl AwsService {
     /// Format of its answers. STS has two, and a client that accepts JSON gets it.
-    pub(crate) const fn format(self, accepts_json: bool) -> Format {
-        match self {
-            Self::SecretsManager | Self::Kms | Self::CloudTrail => Format::AwsJson,
-            Self::Sts if accepts_json => Format::Json,
-            Self::Iam | Self::Sts => Format::Xml,
+    pub(crate) const fn format(self, protocol: Protocol, accepts_json: bool) -> Format {
+        match (protocol, self) {
+            (Protocol::Json10, Self::CloudWatch) => Format::AwsJson10,
+            (Protocol::Json | Protocol::Json10, _) => Format::AwsJson,
+            (Protocol::Cbor, _) => Format::Cbor,
+            (Protocol::Query, Self::Sts) if accepts_json => Format::Json,
+            (Protocol::Query, _) => Format::Xml,
         }
     }
 
@@ -62,14 +75,9 @@ impl AwsService {
             Self::Iam => "iam",
             Self::Sts => "sts",
             Self::CloudTrail => "cloudtrail",
-        }
-    }
-
-    /// The protocol that it speaks.
-    pub(crate) const fn protocol(self) -> Protocol {
-        match self {
-            Self::SecretsManager | Self::Kms | Self::CloudTrail => Protocol::Json,
-            Self::Iam | Self::Sts => Protocol::Query,
+            Self::CloudWatch => "monitoring",
+            Self::Sns => "sns",
+            Self::Logs => "logs",
         }
     }
 
@@ -82,7 +90,9 @@ impl AwsService {
     /// The version of its API in forms.
     pub(crate) const fn version(self) -> Option<&'static str> {
         match self {
-            Self::SecretsManager | Self::Kms | Self::CloudTrail => None,
+            Self::SecretsManager | Self::Kms | Self::CloudTrail | Self::Logs => None,
+            Self::CloudWatch => Some("2010-08-01"),
+            Self::Sns => Some("2010-03-31"),
             Self::Iam => Some("2010-05-08"),
             Self::Sts => Some("2011-06-15"),
         }
@@ -92,7 +102,9 @@ impl AwsService {
     pub(crate) const fn namespace(self) -> &'static str {
         match self {
             Self::Sts => "https://sts.amazonaws.com/doc/2011-06-15/",
-            Self::Iam | Self::SecretsManager | Self::Kms | Self::CloudTrail => {
+            Self::CloudWatch => "http://monitoring.amazonaws.com/doc/2010-08-01/",
+            Self::Sns => "http://sns.amazonaws.com/doc/2010-03-31/",
+            Self::Iam | Self::SecretsManager | Self::Kms | Self::CloudTrail | Self::Logs => {
                 "https://iam.amazonaws.com/doc/2010-05-08/"
             }
         }
@@ -106,19 +118,23 @@ impl AwsService {
             Self::Kms => &["TrentService"],
             // The second one is that of Python's SDK and of the AWS CLI.
             Self::CloudTrail => &["CloudTrail_20131101", "com.amazonaws.cloudtrail.v20131101.CloudTrail_20131101"],
-            Self::Iam | Self::Sts => &[],
+            Self::CloudWatch => &["GraniteServiceVersion20100801"],
+            Self::Logs => &["Logs_20140328"],
+            Self::Iam | Self::Sts | Self::Sns => &[],
         }
     }
 
     /// The service of a target's first part.
     pub(crate) fn of_target(prefix: &str) -> Option<Self> {
-        let services = [Self::SecretsManager, Self::Kms, Self::CloudTrail];
+        let services = [Self::SecretsManager, Self::Kms, Self::CloudTrail, Self::CloudWatch, Self::Logs];
         services.into_iter().find(|service| service.target_prefixes().contains(&prefix))
     }
 
     /// The service that has that version in forms.
     pub(crate) fn of_version(version: &str) -> Option<Self> {
-        [Self::Iam, Self::Sts].into_iter().find(|service| service.version() == Some(version))
+        [Self::Iam, Self::Sts, Self::CloudWatch, Self::Sns]
+            .into_iter()
+            .find(|service| service.version() == Some(version))
     }
 
     /// Name of an error.
@@ -132,6 +148,32 @@ impl AwsService {
             // Of all errors of STS, those about the tags of a session have this name.
             Self::Sts if matches!(code, ErrorCode::InvalidParameter) => "InvalidParameterValue",
             Self::Iam | Self::Sts => query_error_name(code),
+            Self::CloudWatch => match code {
+                ErrorCode::InvalidParameter | ErrorCode::InvalidRequest => "InvalidParameterValue",
+                ErrorCode::InvalidParameterCombination => "InvalidParameterCombination",
+                ErrorCode::MissingParameter => "MissingParameter",
+                ErrorCode::NotFound => "ResourceNotFound",
+                ErrorCode::InvalidNextToken => "InvalidNextToken",
+                ErrorCode::InternalService | ErrorCode::OutcomeUnknown => code.aws_name(),
+                _ => query_error_name(code),
+            },
+            Self::Sns => match code {
+                ErrorCode::InvalidParameter | ErrorCode::InvalidRequest | ErrorCode::InvalidNextToken => {
+                    "InvalidParameter"
+                }
+                ErrorCode::NotFound => "NotFound",
+                ErrorCode::ResourceNotFound => "ResourceNotFound",
+                ErrorCode::AccessDenied => "AuthorizationError",
+                ErrorCode::LimitExceeded => "TopicLimitExceeded",
+                ErrorCode::InternalService | ErrorCode::OutcomeUnknown => "InternalError",
+                _ => query_error_name(code),
+            },
+            Self::Logs => match code {
+                ErrorCode::Validation | ErrorCode::InvalidRequest | ErrorCode::InvalidNextToken => {
+                    "InvalidParameterException"
+                }
+                _ => code.aws_name(),
+            },
         }
     }
 
@@ -144,7 +186,7 @@ impl AwsService {
     pub(crate) const fn http_status(self, code: ErrorCode) -> u16 {
         match (self, code) {
             (
-                Self::Iam | Self::Sts,
+                Self::Iam | Self::Sts | Self::CloudWatch | Self::Sns,
                 ErrorCode::AccessDenied
                 | ErrorCode::UnrecognizedClient
                 | ErrorCode::InvalidSignature
@@ -152,6 +194,8 @@ impl AwsService {
                 | ErrorCode::ExpiredToken,
             ) => 403,
             (Self::Iam, ErrorCode::LimitExceeded) => 409,
+            (Self::Sns, ErrorCode::LimitExceeded) => 403,
+            (Self::CloudWatch | Self::Sns, ErrorCode::NotFound | ErrorCode::ResourceNotFound) => 404,
             _ => code.http_status(),
         }
     }
@@ -161,8 +205,21 @@ impl AwsService {
     pub(crate) const fn spells_message_with_capital(self, code: ErrorCode) -> bool {
         match self {
             Self::SecretsManager | Self::CloudTrail => code.is_modelled(),
-            Self::Kms | Self::Iam | Self::Sts => false,
+            Self::Kms | Self::Iam | Self::Sts | Self::CloudWatch | Self::Sns | Self::Logs => false,
         }
+    }
+}
+
+/// The name of an error's shape in CloudWatch's model. Its JSON and its CBOR have that, and a header has the name of
+/// the forms.
+pub(crate) const fn cloudwatch_shape(code: ErrorCode) -> &'static str {
+    match code {
+        ErrorCode::InvalidParameter | ErrorCode::InvalidRequest => "InvalidParameterValueException",
+        ErrorCode::NotFound => "ResourceNotFound",
+        ErrorCode::InvalidNextToken => "InvalidNextToken",
+        ErrorCode::LimitExceeded => "LimitExceededFault",
+        ErrorCode::InternalService | ErrorCode::OutcomeUnknown => "InternalServiceFault",
+        _ => code.aws_name(),
     }
 }
 

@@ -1,7 +1,12 @@
 //! The body of a request: whole, bounded in bytes and in time, and zeroed afterwards, since it may hold a value.
 
+use std::io::Read;
+
 use axum::body::{Body, HttpBody};
 use bytes::Bytes;
+use flate2::read::GzDecoder;
+use http::HeaderMap;
+use http::header::CONTENT_ENCODING;
 use http_body_util::BodyExt;
 use service::Held;
 use tokio::time::timeout;
@@ -19,6 +24,29 @@ pub(crate) async fn read(body: Body, held: &Held) -> Result<Zeroizing<Vec<u8>>, 
     match timeout(limits::BODY_TIMEOUT, collect(body, held)).await {
         Ok(result) => result,
         Err(_) => Err(ApiError::new(ErrorCode::RequestTimeout, "The request body did not come in time.")),
+    }
+}
+
+/// Returns whether a body is compressed, as SDKs compress a large PutMetricData.
+pub(crate) fn is_gzip(headers: &HeaderMap) -> bool {
+    headers.get(CONTENT_ENCODING).is_some_and(|encoding| encoding.as_bytes().eq_ignore_ascii_case(b"gzip"))
+}
+
+/// Unpacks such a body.
+///
+/// # Errors
+/// Serialization; RequestTooLarge if it becomes larger than a body may be.
+pub(crate) fn unpacked(packed: &[u8]) -> Result<Zeroizing<Vec<u8>>, ApiError> {
+    let mut body = Zeroizing::new(Vec::new());
+    let read = GzDecoder::new(packed).take(limits::REQUEST_BODY_BYTES as u64 + 1).read_to_end(&mut body);
+    match read {
+        Ok(bytes) if bytes <= limits::REQUEST_BODY_BYTES => Ok(body),
+        Ok(_) => {
+            let text =
+                format!("The request body is larger than {} bytes when it is unpacked.", limits::REQUEST_BODY_BYTES);
+            Err(ApiError::new(ErrorCode::RequestTooLarge, text))
+        }
+        Err(_) => Err(ApiError::new(ErrorCode::Serialization, "The request body is not in the format gzip.")),
     }
 }
 

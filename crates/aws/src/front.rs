@@ -1,6 +1,6 @@
 //! One request: read, check, decode, ask the service, answer.
 //!
-//! A request in JSON names its operation in its head, and the others in their form.
+//! A request in JSON or CBOR names its operation in its head, and the others in their form.
 //!
 //! The order of errors: no room on the node; a body over the bound or too late; a request that names no operation of
 //! ours; all that is wrong with the signature and needs no secret. Then the service decides. A body that cannot be
@@ -17,10 +17,10 @@ use axum::body::{Body, HttpBody};
 use axum::extract::{Request, State};
 use axum::response::Response;
 use bytes::Bytes;
-use http::HeaderMap;
 use http::header::{HOST, USER_AGENT};
 use http::request::Parts;
 use http::uri::Authority;
+use http::{HeaderMap, StatusCode};
 use net::ConnectionInfo;
 use service::{Answer, Caller, Credential, Held, Service, TurnedAway, UseCases, new_request_id};
 use types::consistency::CONSISTENCY_HEADER;
@@ -29,13 +29,16 @@ use uuid::Uuid;
 use zeroize::Zeroizing;
 
 use crate::aws_service::{AwsService, Format, Protocol, accepts_json};
-use crate::operation::{Form, Operation};
+use crate::operation::{Form, Operation, target};
 use crate::respond::respond;
 use crate::sigv4::{Expected, Received, SignedRequest, SigningKeys};
-use crate::{body, json, query};
+use crate::{body, cbor, json, query};
 
 /// Region that SDKs sign for when a service has none.
 pub(crate) const GLOBAL_REGION: &str = "us-east-1";
+
+/// Header of the clients that want CloudWatch's errors with the statuses that its forms have. All others get 400.
+const QUERY_MODE: &str = "x-amzn-query-mode";
 
 /// The AWS front over `service`. It answers on every path and to every method, in AWS JSON where no form was sent.
 pub fn router(service: Service) -> Router {
@@ -62,18 +65,25 @@ async fn handle<A: UseCases>(State(front): State<Front<A>>, request: Request) ->
     let request_id = &*Uuid::from_bytes(new_request_id()).hyphenated().encode_lower(&mut hyphenated);
     let asked = Asked::of(&request);
     let wants_json = accepts_json(request.headers());
-    let mut service = asked.service();
+    let (protocol, is_query_mode) = (asked.protocol(), request.headers().contains_key(QUERY_MODE));
+    let mut service = asked.service(request.headers());
     let result = front.answer(asked, request, request_id, &mut service).await;
     if let Err(error) = &result {
         tracing::debug!(request_id, code = error.code.aws_name(), "request refused");
     }
-    respond(service, service.format(wants_json), result, request_id)
+    let is_not_found = |error: &ApiError| service.http_status(error.code) == 404;
+    let has_plain_status = protocol != Protocol::Query && !is_query_mode && result.as_ref().is_err_and(is_not_found);
+    let mut response = respond(service, service.format(protocol, wants_json), result, request_id);
+    if has_plain_status && service == AwsService::CloudWatch {
+        *response.status_mut() = StatusCode::BAD_REQUEST;
+    }
+    response
 }
 
 /// The operation, as far as the head of a request names it.
 enum Asked {
-    /// The operation, of a request in JSON.
-    Named(Result<Operation, ApiError>),
+    /// The operation, of a request in JSON or CBOR.
+    Named(Protocol, Result<Operation, ApiError>),
     /// The place of the form that names it.
     In(Form),
 }
@@ -81,22 +91,34 @@ enum Asked {
 impl Asked {
     fn of(request: &Request) -> Self {
         let (method, uri, headers) = (request.method(), request.uri(), request.headers());
-        Form::of(method, uri, headers).map_or_else(|| Self::Named(Operation::of(method, uri, headers)), Self::In)
+        let named = || Self::Named(Protocol::of(uri, headers), Operation::of(method, uri, headers));
+        Form::of(method, uri, headers).map_or_else(named, Self::In)
+    }
+
+    const fn protocol(&self) -> Protocol {
+        match self {
+            Self::Named(protocol, _) => *protocol,
+            Self::In(_) => Protocol::Query,
+        }
     }
 
     /// The operation, if the head names it.
     fn named(&self) -> Option<Operation> {
         match self {
-            Self::Named(operation) => operation.as_ref().ok().copied(),
+            Self::Named(_, operation) => operation.as_ref().ok().copied(),
             Self::In(_) => None,
         }
     }
 
     /// The service that it is for, as far as the head tells: the sender of a form is answered by IAM until it is read.
-    fn service(&self) -> AwsService {
+    fn service(&self, headers: &HeaderMap) -> AwsService {
         match self {
-            Self::Named(Ok(operation)) => operation.service(),
-            Self::Named(Err(_)) => AwsService::SecretsManager,
+            Self::Named(_, Ok(operation)) => operation.service(),
+            Self::Named(Protocol::Cbor, _) => AwsService::CloudWatch,
+            Self::Named(Protocol::Json10, _) if matches!(target(headers), Some((AwsService::CloudWatch, _))) => {
+                AwsService::CloudWatch
+            }
+            Self::Named(_, Err(_)) => AwsService::SecretsManager,
             Self::In(_) => AwsService::Iam,
         }
     }
@@ -105,7 +127,7 @@ impl Asked {
     fn operation<'a>(self, head: &'a Parts, body: &'a [u8]) -> Result<(Operation, &'a [u8]), ApiError> {
         let query = head.uri.query().unwrap_or_default();
         let form = match self {
-            Self::Named(operation) => return Ok((operation?, body)),
+            Self::Named(_, operation) => return Ok((operation?, body)),
             Self::In(Form::Query) => query.as_bytes(),
             Self::In(Form::Body) if query.is_empty() => body,
             Self::In(Form::Body) => {
@@ -127,7 +149,7 @@ impl<A: UseCases> Front<A> {
         spoken_for: &mut AwsService,
     ) -> Result<Answer<Bytes>, ApiError> {
         let (head, body) = request.into_parts();
-        let mut operation = asked.named();
+        let (mut operation, protocol) = (asked.named(), asked.protocol());
         let received = self.receive(asked, &head, body, request_id, &mut operation).await;
         *spoken_for = operation.map_or(*spoken_for, Operation::service);
         let (_held, caller, body) = received.inspect_err(|error| {
@@ -144,7 +166,9 @@ impl<A: UseCases> Front<A> {
             self.api.turned_away(&turned_away, error);
         })?;
         let operation = operation.ok_or(ErrorCode::UnknownOperation)?;
-        self.run(operation, operation.service().format(accepts_json(&head.headers)), &caller, body).await
+        let format = operation.service().format(protocol, accepts_json(&head.headers));
+        let is_packed = operation.service() == AwsService::CloudWatch && body::is_gzip(&head.headers);
+        self.run(operation, (protocol, format), &caller, body, is_packed).await
     }
 
     /// Reads a request as far as no secret is needed: its sender, and the bytes of its input, which take room until it
@@ -160,7 +184,12 @@ impl<A: UseCases> Front<A> {
         let held = self.api.intake().begin(body.size_hint().lower())?;
         let body = body::read(body, &held).await?;
         let peer = peer(head);
-        let (operation, input) = asked.operation(head, &body)?;
+        let is_packed_form = asked.protocol() == Protocol::Query && body::is_gzip(&head.headers);
+        let (operation, input) = match is_packed_form {
+            // Its name is packed too, and no other operation is ever compressed.
+            true => (Operation::put_metric_data()?, &body[..]),
+            false => asked.operation(head, &body)?,
+        };
         *known = Some(operation);
         if operation.is_unsigned() && input.len() > limits::UNPROVED_BODY_BYTES {
             let text = format!("A request without a signature has at most {} bytes.", limits::UNPROVED_BODY_BYTES);
@@ -203,26 +232,31 @@ impl<A: UseCases> Front<A> {
     async fn run(
         &self,
         operation: Operation,
-        format: Format,
+        (protocol, format): (Protocol, Format),
         caller: &Caller,
         body: Zeroizing<Vec<u8>>,
+        is_packed: bool,
     ) -> Result<Answer<Bytes>, ApiError> {
         let mut asked = service::Request::of(operation.declared());
-        if body.len() > limits::SMALL_BODY_BYTES && !operation.is_unsigned() {
+        if (is_packed || body.len() > limits::SMALL_BODY_BYTES) && !operation.is_unsigned() {
             self.api.prove(Some(operation.declared()), caller).await?;
         }
         let message = operation.declared().request;
-        let read = match operation.service().protocol() {
-            Protocol::Json => json::read(&body, message, asked.input()),
+        let body = if is_packed { body::unpacked(&body) } else { Ok(body) };
+        let read = body.and_then(|body| match protocol {
+            Protocol::Json | Protocol::Json10 => json::read(&body, message, asked.input()),
+            Protocol::Cbor => cbor::read(&body, message, asked.input()),
             Protocol::Query => query::read(&body, message, asked.input()),
-        };
+        });
         if let Err(error) = read {
             return self.api.refuse(operation.declared(), caller, error).await;
         }
-        drop(body);
         let Answer { output, applied_index, age } = self.api.call(caller, asked).await?;
         let output = match format {
             Format::AwsJson => json::write(&*output)?,
+            Format::AwsJson10 if !output.has_members() => Bytes::from_static(b"{}"),
+            Format::AwsJson10 => json::write(&*output)?,
+            Format::Cbor => cbor::write(&*output),
             Format::Xml => query::answered(operation, &*output, &caller.request_id),
             Format::Json => json::write_enveloped(operation.declared().name, &*output, &caller.request_id)?,
         };

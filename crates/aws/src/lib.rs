@@ -1,4 +1,4 @@
-//! The AWS front: the JSON 1.1 and the Query protocol, and Signature Version 4, so that unmodified AWS SDKs and the AWS
+//! The AWS front: the protocols JSON, Query and CBOR, and Signature Version 4, so that unmodified AWS SDKs and the AWS
 //! CLI work. Calls over gRPC may be signed in the same way.
 //!
 //! The front knows the protocol and makes no decisions. It bounds and reads a request, checks the form, the date and
@@ -10,6 +10,7 @@
 
 mod aws_service;
 mod body;
+mod cbor;
 mod front;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;

@@ -4,11 +4,18 @@ use http::header::CONTENT_TYPE;
 use http::{HeaderMap, Method, Uri};
 use types::{ApiError, ErrorCode};
 
-use crate::aws_service::AwsService;
+use crate::aws_service::{AwsService, Protocol};
 use crate::query;
 
 /// The type of requests and of answers in JSON.
 pub(crate) const MEDIA_TYPE: &str = "application/x-amz-json-1.1";
+/// The type of CloudWatch's requests and answers in JSON.
+pub(crate) const MEDIA_TYPE_10: &str = "application/x-amz-json-1.0";
+/// The path of CloudWatch's requests in CBOR, before the name of the operation.
+const CBOR_PATH: &str = "/service/GraniteServiceVersion20100801/operation/";
+/// Advice for a program whose one endpoint has led its requests to other services of AWS here.
+const OTHER_SERVICE: &str = "The X-Amz-Target header names no operation of this service. If the program uses other \
+                             services of AWS too, set AWS_ENDPOINT_URL_SECRETS_MANAGER instead of AWS_ENDPOINT_URL.";
 /// The type of forms.
 const FORM_MEDIA_TYPE: &str = "application/x-www-form-urlencoded";
 
@@ -44,9 +51,34 @@ impl Form {
     }
 }
 
+impl Protocol {
+    /// The protocol of a request without a form.
+    pub(crate) fn of(uri: &Uri, headers: &HeaderMap) -> Self {
+        if cbor_operation(uri).is_some() {
+            Self::Cbor
+        } else if media_type_is(headers, MEDIA_TYPE_10) {
+            Self::Json10
+        } else {
+            Self::Json
+        }
+    }
+}
+
+/// The name of the operation in the path of a request in CBOR.
+fn cbor_operation(uri: &Uri) -> Option<&str> {
+    let path = uri.path();
+    // An endpoint that ends with a slash leaves one more in front.
+    path.strip_prefix(CBOR_PATH).or_else(|| path.strip_prefix('/')?.strip_prefix(CBOR_PATH))
+}
+
 impl Operation {
     fn named(service: AwsService, name: &str) -> Option<Self> {
         api::Operation::of_aws(service.signing_name(), name).map(|declared| Self { service, declared })
+    }
+
+    /// PutMetricData of CloudWatch.
+    pub(crate) fn put_metric_data() -> Result<Self, ApiError> {
+        Self::named(AwsService::CloudWatch, "PutMetricData").ok_or_else(|| ErrorCode::UnknownOperation.into())
     }
 
     /// The service of AWS that has it.
@@ -79,28 +111,43 @@ impl Operation {
         })
     }
 
-    /// The operation that a request in JSON is for.
+    /// The operation that a request in JSON or in CBOR is for.
     ///
     /// # Errors
-    /// UnknownOperation for every request that is not a POST of JSON 1.1 to `/` with a target of ours.
+    /// UnknownOperation for every request that is not a POST to `/` with a target of ours in the JSON of its service, or
+    /// one to the path of an operation of CloudWatch.
     pub(crate) fn of(method: &Method, uri: &Uri, headers: &HeaderMap) -> Result<Self, ApiError> {
         let unknown = |text| Err(ApiError::new(ErrorCode::UnknownOperation, text));
+        if let Some(name) = cbor_operation(uri).filter(|_| method == Method::POST) {
+            let is_cbor = headers.get("smithy-protocol").is_some_and(|protocol| protocol == crate::cbor::PROTOCOL);
+            return match Self::named(AwsService::CloudWatch, name) {
+                Some(operation) if is_cbor => Ok(operation),
+                Some(_) => unknown("A request to this path needs the header smithy-protocol: rpc-v2-cbor."),
+                None => unknown("The path names no operation of this service."),
+            };
+        }
         if method != Method::POST || !is_root(uri) {
             return unknown("Every operation is a POST to the path /.");
         }
-        if !media_type_is(headers, MEDIA_TYPE) {
+        let target = target(headers);
+        if target.is_some_and(|(service, _)| service == AwsService::CloudWatch) {
+            if !media_type_is(headers, MEDIA_TYPE_10) {
+                return unknown("The Content-Type of a request to CloudWatch is application/x-amz-json-1.0.");
+            }
+        } else if !media_type_is(headers, MEDIA_TYPE) {
             return unknown("The Content-Type of a request is application/x-amz-json-1.1.");
         }
-        let mut targets = headers.get_all("x-amz-target").iter();
-        let (Some(target), None) = (targets.next(), targets.next()) else {
+        if headers.get_all("x-amz-target").iter().count() != 1 {
             return unknown("The request names no operation: it needs one X-Amz-Target header.");
-        };
-        let named = target.to_str().ok().and_then(|target| target.rsplit_once('.'));
-        match named.and_then(|(service, name)| Self::named(AwsService::of_target(service)?, name)) {
-            Some(operation) => Ok(operation),
-            None => unknown("The X-Amz-Target header names no operation of this service."),
         }
+        target.and_then(|(service, name)| Self::named(service, name)).map_or_else(|| unknown(OTHER_SERVICE), Ok)
     }
+}
+
+/// The service and the name of the operation in the target of a request.
+pub(crate) fn target(headers: &HeaderMap) -> Option<(AwsService, &str)> {
+    let (service, name) = headers.get("x-amz-target")?.to_str().ok()?.rsplit_once('.')?;
+    Some((AwsService::of_target(service)?, name))
 }
 
 /// Returns whether a request is for `/`. A client whose endpoint ends with a slash asks for `//`, and signs `/`.
@@ -134,10 +181,10 @@ mod tests {
 
     #[test]
     fn every_operation_has_its_target() {
-        use AwsService::{CloudTrail, Iam, Kms, SecretsManager, Sts};
+        use AwsService::{CloudTrail, CloudWatch, Iam, Kms, Logs, SecretsManager, Sns, Sts};
         let place = |operation: Result<Operation, ApiError>| operation.unwrap().declared().place;
         let mut served = 0;
-        for service in [SecretsManager, Kms, Iam, Sts, CloudTrail] {
+        for service in [SecretsManager, Kms, Iam, Sts, CloudTrail, CloudWatch, Sns, Logs] {
             let of_service = |operation: &&api::Operation| operation.aws_service == Some(service.signing_name());
             for &api::Operation { name, place: expected, .. } in OPERATIONS.iter().filter(of_service) {
                 served += 1;

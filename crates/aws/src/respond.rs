@@ -10,12 +10,15 @@ use service::Answer;
 use types::consistency::{AGE_HEADER, APPLIED_INDEX_HEADER};
 use types::{ApiError, ErrorCode};
 
-use crate::aws_service::{AwsService, Format};
-use crate::operation::MEDIA_TYPE;
-use crate::{json, query};
+use crate::aws_service::{AwsService, Format, cloudwatch_shape};
+use crate::operation::{MEDIA_TYPE, MEDIA_TYPE_10};
+use crate::{cbor, json, query};
 
 const REQUEST_ID: HeaderName = HeaderName::from_static("x-amzn-requestid");
 const ERROR_TYPE: HeaderName = HeaderName::from_static("x-amzn-errortype");
+/// The name that an error of CloudWatch has in forms. Clients choose their exception by it.
+const QUERY_ERROR: HeaderName = HeaderName::from_static("x-amzn-query-error");
+const SMITHY_PROTOCOL: HeaderName = HeaderName::from_static("smithy-protocol");
 const APPLIED_INDEX: HeaderName = HeaderName::from_static(APPLIED_INDEX_HEADER);
 const AGE: HeaderName = HeaderName::from_static(AGE_HEADER);
 /// Tells a write that may have been applied from one that failed; both are InternalServiceError to AWS clients.
@@ -25,7 +28,7 @@ const OUTCOME: HeaderName = HeaderName::from_static("x-conclave-outcome");
 #[derive(Serialize)]
 struct ErrorJson<'a> {
     #[serde(rename = "__type")]
-    code: &'static str,
+    code: &'a str,
     #[serde(rename = "Message", skip_serializing_if = "Option::is_none")]
     modelled: Option<&'a str>,
     #[serde(rename = "message", skip_serializing_if = "Option::is_none")]
@@ -46,11 +49,16 @@ pub(crate) fn respond(
     };
     let media_type = match format {
         Format::AwsJson => MEDIA_TYPE,
+        Format::AwsJson10 => MEDIA_TYPE_10,
+        Format::Cbor => cbor::MEDIA_TYPE,
         Format::Xml => query::ANSWER_MEDIA_TYPE,
         Format::Json => "application/json",
     };
     let headers = response.headers_mut();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static(media_type));
+    if format == Format::Cbor {
+        headers.insert(SMITHY_PROTOCOL, HeaderValue::from_static(cbor::PROTOCOL));
+    }
     if let Ok(request_id) = HeaderValue::from_str(request_id) {
         headers.insert(REQUEST_ID, request_id);
     }
@@ -71,6 +79,7 @@ fn answered(answer: Answer<Bytes>) -> Response {
 fn refusal(service: AwsService, format: Format, error: &ApiError, request_id: &str) -> Response {
     let mut response = match format {
         Format::AwsJson => refusal_in_json(service, error),
+        Format::AwsJson10 | Format::Cbor => refusal_of_cloudwatch(format, error),
         Format::Xml => Response::new(Body::from(query::refused(service, error, request_id))),
         Format::Json => Response::new(Body::from(json::refused(service, error, request_id))),
     };
@@ -79,6 +88,21 @@ fn refusal(service: AwsService, format: Format, error: &ApiError, request_id: &s
     if error.code == ErrorCode::OutcomeUnknown {
         response.headers_mut().insert(OUTCOME, HeaderValue::from_static("unknown"));
     }
+    response
+}
+
+fn refusal_of_cloudwatch(format: Format, error: &ApiError) -> Response {
+    let code = format!("com.amazonaws.cloudwatch.v2010_08_01#{}", cloudwatch_shape(error.code));
+    let members =
+        ErrorJson { code: &code, modelled: None, other: Some(&*error.message).filter(|text| !text.is_empty()) };
+    let body = match format {
+        Format::Cbor => cbor::encoded(&members),
+        _ => serde_json::to_vec(&members).unwrap_or_default(),
+    };
+    let service = AwsService::CloudWatch;
+    let name = HeaderValue::try_from(format!("{};{}", service.error_name(error.code), service.at_fault(error.code)));
+    let mut response = Response::new(Body::from(body));
+    response.headers_mut().extend(name.map(|name| (QUERY_ERROR, name)));
     response
 }
 

@@ -26,6 +26,7 @@ mod rotator;
 mod sessions;
 mod slips;
 mod trail;
+mod usage;
 
 pub(crate) use account::AccountCommand;
 pub(crate) use audit::{AuditCommand, EventArgs, ReplayArgs};
@@ -48,6 +49,7 @@ pub(crate) use rotator::{NewRotator, RotatorCommand};
 pub(crate) use sessions::{KeyArgs, LoginArgs, MfaCommand, OidcProviderCommand, RevokeArgs, StsCommand};
 pub(crate) use slips::parse;
 pub(crate) use trail::{TrailCommand, VerifyArgs};
+pub(crate) use usage::UsageCommand;
 
 pub(crate) use crate::connection::{Connection, Whole};
 use crate::connection::{ConnectionOptions, HEADING};
@@ -103,6 +105,9 @@ pub(crate) enum Command {
     /// Finds events in the audit trail, and proves it: who has asked for what, and what came of it.
     #[command(subcommand)]
     Audit(AuditCommand),
+    /// Reports usage and its cost.
+    #[command(subcommand)]
+    Usage(UsageCommand),
     /// Registers the rotators that change passwords, and the hosts and users that they may use.
     #[command(subcommand)]
     Rotator(RotatorCommand),

@@ -55,7 +55,7 @@ pub struct Binary {
 pub fn run(binary: &Binary) -> ExitCode {
     commands::completions::answer();
     let cli = arguments::parse();
-    let output = match Output::chosen(cli.output) {
+    let output = match Output::chosen(cli.output, matches!(cli.command, Command::Usage(_))) {
         Ok(output) => output,
         // A node does not stay down for the form of an answer.
         Err(_) if matches!(cli.command, Command::Server(_)) => Output::default(),
@@ -72,6 +72,7 @@ pub fn run(binary: &Binary) -> ExitCode {
         Command::Key(command) => commands::key::run(command, output),
         Command::Account(command) => commands::account::run(command, output),
         Command::Audit(command) => commands::audit::run(command, output, binary.barrier),
+        Command::Usage(command) => commands::usage::run(command, output),
         Command::Rotator(command) => commands::rotator::run(command, output),
         Command::Iam(command) => commands::iam::run(*command, output),
         Command::Policy(command) => commands::policies::run(command, output),

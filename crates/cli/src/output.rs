@@ -26,19 +26,25 @@ pub enum Output {
     Table,
     /// One JSON value; errors are JSON on stderr.
     Json,
+    /// Rows for a spreadsheet, of `usage report` alone.
+    Csv,
 }
 
 impl Output {
     /// The form that the option or the environment chooses.
     ///
     /// # Errors
-    /// [`Usage`] for a variable that names none.
-    pub(crate) fn chosen(option: Option<Self>) -> Result<Self, Usage> {
-        match (option, env::var(VARIABLE)) {
+    /// [`Usage`] for a variable that names none, and for CSV unless the command has it.
+    pub(crate) fn chosen(option: Option<Self>, has_csv: bool) -> Result<Self, Usage> {
+        let chosen = match (option, env::var(VARIABLE)) {
             (Some(output), _) => Ok(output),
             (None, Ok(name)) if !name.is_empty() => Self::from_str(&name, true)
                 .map_err(|_| Usage(format!("{VARIABLE} is {name:?}, and must be one of text, table, json"))),
             (None, _) => Ok(Self::default()),
+        };
+        match chosen? {
+            Self::Csv if !has_csv => Err(Usage("only `usage report` has CSV; choose text, table or json".to_owned())),
+            output => Ok(output),
         }
     }
 
@@ -55,7 +61,7 @@ impl Output {
     ) -> anyhow::Result<()> {
         let mut out = io::stdout().lock();
         match self {
-            Self::Text | Self::Table => text(&mut out)?,
+            Self::Text | Self::Table | Self::Csv => text(&mut out)?,
             Self::Json => {
                 serde_json::to_writer_pretty(&mut out, json)?;
                 writeln!(out)?;

@@ -81,6 +81,7 @@ pub mod sessions;
 mod signer;
 pub mod testing;
 mod tls;
+pub mod usage;
 mod value;
 mod watch;
 

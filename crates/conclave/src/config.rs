@@ -1,6 +1,7 @@
 //! The configuration of a node: TOML, read once, into values that cannot be wrong afterwards.
 
 mod environment;
+mod monitoring;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -82,6 +83,10 @@ pub(crate) struct Config {
     pub(crate) oidc: Oidc,
     #[serde(default)]
     pub(crate) metrics: Metrics,
+    #[serde(default)]
+    pub(crate) notify: monitoring::Notify,
+    #[serde(default)]
+    pub(crate) usage: monitoring::Usage,
     #[serde(default)]
     pub(crate) log: Log,
 }
@@ -390,13 +395,14 @@ impl SyslogServer {
     /// # Errors
     /// The address is not `host:port`.
     pub(crate) fn place(&self) -> anyhow::Result<(String, u16)> {
-        let (host, port) = self.address.rsplit_once(':').unwrap_or_default();
-        let host = host.trim_start_matches('[').trim_end_matches(']');
-        match port.parse() {
-            Ok(port) if !host.is_empty() => Ok((host.to_owned(), port)),
-            _ => anyhow::bail!("[audit.syslog] address: host:port"),
-        }
+        host_and_port(&self.address).ok_or_else(|| anyhow::anyhow!("[audit.syslog] address: host:port"))
     }
+}
+
+fn host_and_port(address: &str) -> Option<(String, u16)> {
+    let (host, port) = address.rsplit_once(':')?;
+    let host = host.trim_start_matches('[').trim_end_matches(']');
+    (!host.is_empty()).then(|| host.to_owned()).zip(port.parse().ok())
 }
 
 /// A collector that gets the records by HTTPS.
@@ -647,6 +653,8 @@ impl Config {
         config.audit.check()?;
         config.rotation.check()?;
         config.oidc.key_sources()?;
+        config.notify.check()?;
+        config.usage.prices()?;
         anyhow::ensure!(config.node.worker_threads > 0, "[node] worker_threads: at least 1");
         Ok(config)
     }

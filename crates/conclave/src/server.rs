@@ -59,7 +59,7 @@ use key_service::Barrier;
 use net::exchange::ServingExchange;
 use net::tls::{PeerDialer, ServerTls};
 use net::{ListenerLimits, ServeHandle};
-use service::Service;
+use service::{MonitoringSettings, Service};
 use state::Levels;
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::Mutex;
@@ -337,7 +337,15 @@ async fn serve(config: Arc<Config>, args: &ServerArgs) -> anyhow::Result<End> {
     let other_ports: Vec<u16> = config.metrics.listen.iter().map(SocketAddr::port).collect();
     service.fetch_keys_from(config.oidc.key_sources()?, other_ports.clone());
     service.keep_backups(other_ports.clone());
-    service.rotate(config.rotation.settings(other_ports)?);
+    service.rotate(config.rotation.settings(other_ports.clone())?);
+    let monitoring = MonitoringSettings {
+        notify: config.notify.settings().context("[notify]")?,
+        prices: config.usage.prices()?,
+        skips_counting: !config.usage.count_requests,
+        ports: other_ports,
+    };
+    let sink_lag = sinks::lag(sinks.clone(), &trail, config.node.id);
+    service.monitor(monitoring, sink_lag).map_err(|why| anyhow::anyhow!("[notify.smtp] {why}"))?;
     let terms_health = service.keep_terms(custody.clone(), config.keys.term_bounds(), config.keys.term_grace());
     let metrics = Metrics::new(Sources {
         service: service.clone(),

@@ -77,6 +77,12 @@ fn read_field(bytes: &mut &[u8], wire_type: WireType, field: &Field, slot: &mut 
                 _ => number.cast_signed(),
             });
         }
+        Slot::Number(place) => **place = Some(double(bytes, wire_type)?),
+        Slot::Numbers(place) if wire_type == WireType::LengthDelimited => {
+            let (numbers, []) = delimited(bytes, wire_type)?.as_chunks() else { return Err(Unreadable) };
+            place.get_or_insert_default().extend(numbers.iter().copied().map(f64::from_le_bytes));
+        }
+        Slot::Numbers(place) => place.get_or_insert_default().push(double(bytes, wire_type)?),
         Slot::Texts(place) => place.get_or_insert_default().push(text(bytes, wire_type)?.to_owned()),
         Slot::Map(place) => {
             let (mut key, mut value) = (String::new(), String::new());
@@ -130,6 +136,13 @@ fn each_field(
 fn varint(bytes: &mut &[u8], wire_type: WireType) -> Result<u64, Unreadable> {
     check_wire_type(WireType::Varint, wire_type)?;
     Ok(decode_varint(bytes)?)
+}
+
+fn double(bytes: &mut &[u8], wire_type: WireType) -> Result<f64, Unreadable> {
+    check_wire_type(WireType::SixtyFourBit, wire_type)?;
+    let (number, rest) = bytes.split_first_chunk().ok_or(Unreadable)?;
+    *bytes = rest;
+    Ok(f64::from_le_bytes(*number))
 }
 
 /// The name of a value of an enumeration, or the number of one that is not declared.

@@ -122,6 +122,10 @@ impl Protobuf<'_> {
             Value::Blob(bytes) => self.delimited(field.number, bytes),
             Value::Flag(flag) => self.varint(field.number, u64::from(flag)),
             Value::Whole(number) => self.varint(field.number, number),
+            Value::Number(number) => {
+                self.key(field.number, WireType::SixtyFourBit);
+                self.raw(&number.to_le_bytes());
+            }
             Value::Moment(moment) => {
                 let time = to_wire_time(moment);
                 self.message(field.number, &|out| {
@@ -172,6 +176,10 @@ impl Protobuf<'_> {
     fn delimited(&mut self, number: u32, content: &[u8]) {
         self.key(number, WireType::LengthDelimited);
         self.raw_varint(u64::try_from(content.len()).unwrap_or(u64::MAX));
+        self.raw(content);
+    }
+
+    fn raw(&mut self, content: &[u8]) {
         self.length += content.len();
         if let Some(out) = &mut self.out {
             out.put_slice(content);

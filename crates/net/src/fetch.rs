@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HOST};
 use http::uri::{Authority, PathAndQuery, Scheme};
-use http::{HeaderValue, Method, Request, StatusCode, Uri};
+use http::{HeaderMap, HeaderValue, Method, Request, StatusCode, Uri};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Bytes;
 use hyper::client::conn::http1;
@@ -133,23 +133,29 @@ pub async fn fetch(asked: &Asked<'_>, may_reach: impl Fn(&str, SocketAddr) -> bo
 pub struct Posted {
     /// Media type of the document.
     pub media_type: &'static str,
-    /// Value of the header `Authorization`, which is not shown in logs.
-    pub authorization: Option<HeaderValue>,
+    /// More headers. One with a credential is marked as sensitive, so that no log shows it.
+    pub headers: HeaderMap,
     /// The document.
     pub body: Bytes,
 }
 
-/// Sends a document to `address` within `limit`. Every status of success will do.
+/// Sends a document to `address` within `limit`. Every status of success will do. `may_reach` is as in [`fetch`].
 ///
 /// # Errors
 /// [`FetchError`].
-pub async fn post(address: &str, trust: Trust<'_>, document: Posted, limit: Duration) -> Result<(), FetchError> {
+pub async fn post(
+    address: &str,
+    trust: Trust<'_>,
+    document: Posted,
+    limit: Duration,
+    may_reach: impl Fn(&str, SocketAddr) -> bool,
+) -> Result<(), FetchError> {
     let address: Uri = address.parse().map_err(|_| FetchError::Address)?;
     let tls = for_http(trust)?;
     let posted = async {
         let (authority, host, name) = place(&address)?;
         let port = authority.port_u16().unwrap_or(HTTPS_PORT);
-        let stream = connect(&host, port, name, tls, |_, _| true).await?;
+        let stream = connect(&host, port, name, tls, may_reach).await?;
         let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(FetchError::Http)?;
         let _connection = AbortOnDropHandle::new(tokio::spawn(connection));
         let request = Request::post(path(&address))
@@ -157,7 +163,7 @@ pub async fn post(address: &str, trust: Trust<'_>, document: Posted, limit: Dura
             .header(CONTENT_TYPE, document.media_type)
             .body(Full::new(document.body));
         let mut request = request.map_err(|_| FetchError::Address)?;
-        request.headers_mut().extend(document.authorization.map(|value| (AUTHORIZATION, value)));
+        request.headers_mut().extend(document.headers);
         let status = sender.send_request(request).await.map_err(FetchError::Http)?.status();
         if status.is_success() { Ok(()) } else { Err(FetchError::Status(status)) }
     };
@@ -328,9 +334,9 @@ mod tests {
         assert!(matches!(get("/moved", 9).await, Err(FetchError::Status(StatusCode::FOUND))));
         assert!(matches!(get("/other", 9).await, Err(FetchError::Http(_))));
         let post = async |path: &str| {
-            let authorization = Some(HeaderValue::from_static("Bearer token"));
-            let document = Posted { media_type: "text/plain", authorization, body: Bytes::from_static(b"") };
-            post(&at(path), Trust::Authorities(&ca), document, Duration::from_secs(30)).await
+            let headers = HeaderMap::from_iter([(AUTHORIZATION, HeaderValue::from_static("Bearer token"))]);
+            let document = Posted { media_type: "text/plain", headers, body: Bytes::from_static(b"") };
+            post(&at(path), Trust::Authorities(&ca), document, Duration::from_secs(30), |_, _| true).await
         };
         post("/taken").await.unwrap();
         assert!(matches!(post("/moved").await, Err(FetchError::Status(StatusCode::FOUND))));

@@ -19,6 +19,7 @@ use crate::authenticate::{Authenticator, Proved};
 use crate::authorize::{Action, Authorized, Decision, Target, authorize, rests_on_tags};
 use crate::caller::{Answer, Caller, Credential};
 use crate::key_uses::KeyUses;
+use crate::monitoring::Monitor;
 use crate::reach::Reach;
 use crate::reads::{Relaxation, RelaxedReads, consistency};
 use crate::record::{IS_AUDITED, OpenRecord, Recorder, Recording, Shown};
@@ -65,6 +66,8 @@ pub(crate) struct Door<R> {
     pub(crate) watchers: Arc<Watchers>,
     /// The stores that scheduled backups may go to, once the node makes them.
     pub(crate) backup_reach: OnceLock<Arc<Reach>>,
+    /// The settings of monitoring, once the node does it.
+    pub(crate) monitor: OnceLock<Monitor>,
     /// The turn to search a backup: a search reads as fast as it can.
     pub(crate) backup_searches: Arc<Semaphore>,
     /// Absent where nothing can be sealed, as in tests.
@@ -93,6 +96,7 @@ pub(crate) struct View<'a> {
     pub(crate) date_orders: &'a DateOrders,
     /// The audit trail, for searches and events.
     pub(crate) recording: &'a Recording,
+    pub(crate) monitor: Option<&'a Monitor>,
     touches: &'a Arc<Touches>,
 }
 
@@ -439,6 +443,7 @@ impl<R: Replicated> Door<R> {
             identity_providers,
             watchers: Arc::default(),
             backup_reach: OnceLock::new(),
+            monitor: OnceLock::new(),
             backup_searches: Arc::new(Semaphore::new(1)),
             custody: None,
         }
@@ -842,6 +847,7 @@ impl<R: Replicated> Door<R> {
             regions: &self.regions,
             date_orders: &self.date_orders,
             recording: &self.recording,
+            monitor: self.monitor.get(),
             touches: &self.touches,
             published,
         }

@@ -18,6 +18,7 @@
 //!              |- vault          values are sealed before they are proposed
 //!              |- touch          LastAccessedDate, once a day
 //!              |- trail/         searches in the audit trail
+//!              |- monitoring/    metrics, alarms, topics and usage
 //!              |- watch          changes of secrets, told to those who wait for them
 //!              |- rotations      what the leader does by itself: rotations of secrets, step by step
 //!              |- backups        of everything, for people and by schedule
@@ -43,6 +44,7 @@ mod identity;
 mod intake;
 mod key_uses;
 mod keys;
+mod monitoring;
 mod opened;
 mod principals;
 mod quotas;
@@ -73,6 +75,8 @@ mod vault;
 mod watch;
 mod work;
 
+pub use self::monitoring::{MailServer, MailTls, MonitoringSettings, NotifySettings};
+pub use ::monitoring::{Prices, TrialKind};
 pub use authorities::{AuthorityStatus, EndingClient, ListCertificatesOutput, NodeCertificate};
 pub use authorize::{Action, Decision, Effect};
 pub use backups::{

@@ -59,6 +59,16 @@ impl Destinations {
         Ok(Self { listed: Some((networks, hosts)) })
     }
 
+    /// The list without an entry.
+    pub(crate) fn nowhere() -> Self {
+        Self { listed: Some(Default::default()) }
+    }
+
+    /// Returns whether a host is listed, or may stand for an address that is.
+    pub(crate) fn may_have(&self, host: &str) -> bool {
+        self.listed.as_ref().is_none_or(|(networks, _)| !networks.is_empty()) || self.has(host, IpAddr::from([0; 4]))
+    }
+
     fn has(&self, host: &str, address: IpAddr) -> bool {
         let Some((networks, hosts)) = &self.listed else { return true };
         let host = host.trim_end_matches('.').to_ascii_lowercase();
@@ -87,6 +97,12 @@ pub(crate) struct Nodes {
 }
 
 impl Reach {
+    /// The reach of a node without a cluster.
+    #[cfg(test)]
+    pub(crate) fn to(destinations: Destinations) -> Self {
+        Self { destinations, ..Self::default() }
+    }
+
     /// Finds the nodes of the cluster. A node whose name cannot be resolved now is not recognised by its address.
     pub(crate) async fn nodes(&self) -> Nodes {
         let members = self.members.as_ref().map(|members| members()).unwrap_or_default();

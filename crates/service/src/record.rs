@@ -468,6 +468,7 @@ impl<'a> OpenRecord<'a> {
                 resources: vec![resource],
                 decision: decision.map(decided),
                 version_id: asked.version_id,
+                details: vec![(audit::IN_BATCH.to_owned(), Value::Flag(true))],
                 ..batch.clone()
             }
         };
@@ -538,7 +539,7 @@ fn shortened(text: &str) -> String {
 /// Returns whether CloudTrail says of an operation that it changes nothing. It says so of new sessions of roles, and
 /// not of those of users.
 fn is_read_only(name: &str) -> bool {
-    const READS: [&str; 16] = [
+    const READS: [&str; 18] = [
         "AssumeRole",
         "BatchGet",
         "Decrypt",
@@ -546,6 +547,7 @@ fn is_read_only(name: &str) -> bool {
         "Digest",
         "Encrypt",
         "Explain",
+        "FilterLog",
         "Generate",
         "Get",
         "List",
@@ -553,6 +555,7 @@ fn is_read_only(name: &str) -> bool {
         "ReEncrypt",
         "Search",
         "Simulate",
+        "TestMetric",
         "Validate",
         "Verify",
     ];

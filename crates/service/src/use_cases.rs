@@ -12,6 +12,7 @@ use crate::accounts::{CloseAccount, CreateAccount, ListAccounts, ReopenAccount};
 use crate::api::backups::RecoverSecretInput;
 use crate::api::cluster::{SealStatusInput, ShredStatusInput, UnsealInput};
 use crate::api::sessions::AssumeRoleWithWebIdentityInput;
+use crate::api::topics::SubscribeInput;
 use crate::api::{CreateRotatorInput, TestRotatorInput};
 use crate::authorities::{DropAuthority, ListCertificates, SetAuthority, SetClientAuthority};
 use crate::authorize::Action;
@@ -50,6 +51,15 @@ use crate::keys::{
     GenerateRandom, GetKeyPolicy, GetKeyRotationStatus, ListAliases, ListGrants, ListKeyPolicies, ListKeyRotations,
     ListKeys, ListResourceTags, ListRetirableGrants, PutKeyPolicy, ReEncrypt, RetireGrant, RevokeGrant,
     RotateKeyOnDemand, ScheduleKeyDeletion, TagKey, UntagKey, UpdateAlias, UpdateKeyDescription,
+};
+use crate::monitoring::{
+    CreateTopic, DeleteAlarms, DeleteMetricFilter, DeleteTopic, DescribeAlarmHistory, DescribeAlarms,
+    DescribeAlarmsForMetric, DescribeLogGroups, DescribeLogStreams, DescribeMetricFilters, DisableAlarmActions,
+    EnableAlarmActions, FilterLogEvents, GetMetricData, GetMetricStatistics, GetSubscriptionAttributes,
+    GetTopicAttributes, GetUsageReport, ListAlarmTags, ListMetrics, ListSubscriptions, ListSubscriptionsByTopic,
+    ListTopicTags, ListTopics, Publish, PutCompositeAlarm, PutMetricAlarm, PutMetricData, PutMetricFilter,
+    SetAlarmState, SetSubscriptionAttributes, SetTopicAttributes, TagAlarm, TagTopic, TestMetricFilter, Unsubscribe,
+    UntagAlarm, UntagTopic,
 };
 use crate::quotas::{ListQuotas, SetQuota};
 use crate::record::TurnedAway;
@@ -306,7 +316,7 @@ fn apart<I: RequestInput, O: Output + 'static>(way: WayApart<I, O>) -> Box<dyn C
 type Row = (Action, fn() -> Box<dyn Case>);
 
 /// Operations that have a way of their own, by their places.
-const APART: [(usize, Row); 7] = [
+const APART: [(usize, Row); 8] = [
     // Its caller has no credentials.
     (
         AssumeRoleWithWebIdentityInput::OPERATION,
@@ -321,6 +331,11 @@ const APART: [(usize, Row); 7] = [
     (
         TestRotatorInput::OPERATION,
         (Action::TestRotator, || apart(|service, caller, input| Box::pin(service.test_rotator(caller, input)))),
+    ),
+    // The name of its receiver is resolved first.
+    (
+        SubscribeInput::OPERATION,
+        (Action::Subscribe, || apart(|service, caller, input| Box::pin(service.door.subscribe(caller, input)))),
     ),
     // A backup is read before anything is written.
     (
@@ -591,6 +606,44 @@ use_cases! {
     read GetTrail;
     read GetTrailStatus;
     read GetEventSelectors;
+    write PutMetricAlarm;
+    write PutCompositeAlarm;
+    read DescribeAlarms;
+    read DescribeAlarmsForMetric;
+    read DescribeAlarmHistory;
+    write SetAlarmState;
+    write EnableAlarmActions;
+    write DisableAlarmActions;
+    write DeleteAlarms;
+    write PutMetricData;
+    read GetMetricData;
+    read GetMetricStatistics;
+    read ListMetrics;
+    write TagAlarm;
+    write UntagAlarm;
+    read ListAlarmTags;
+    write CreateTopic;
+    write DeleteTopic;
+    read ListTopics;
+    read GetTopicAttributes;
+    write SetTopicAttributes;
+    write Unsubscribe;
+    read ListSubscriptions;
+    read ListSubscriptionsByTopic;
+    read GetSubscriptionAttributes;
+    write SetSubscriptionAttributes;
+    write Publish;
+    write TagTopic;
+    write UntagTopic;
+    read ListTopicTags;
+    read DescribeLogGroups;
+    read DescribeLogStreams;
+    read FilterLogEvents;
+    write PutMetricFilter;
+    read DescribeMetricFilters;
+    write DeleteMetricFilter;
+    read TestMetricFilter;
+    read GetUsageReport;
 }
 
 #[cfg(test)]
@@ -610,6 +663,7 @@ mod tests {
                     Slot::Secret(_) => matches!(field.kind, Kind::Text | Kind::Blob),
                     Slot::Flag(_) => field.kind == Kind::Flag,
                     Slot::Whole(_) => matches!(field.kind, Kind::Whole | Kind::Whole32),
+                    Slot::Number(_) | Slot::Numbers(_) => field.kind == Kind::Number,
                     Slot::Blob(_) => field.kind == Kind::Blob,
                     Slot::Moment(_) => field.kind == Kind::Moment,
                     Slot::Texts(_) => field.wrapped().is_some(),

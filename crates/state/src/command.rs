@@ -23,6 +23,9 @@ use crate::keys::{
     VersionWraps, WrapForReplica,
 };
 use crate::level::{Level, SetLevel};
+use crate::monitoring::{
+    CountRecords, EditAlarms, NoteDeliveries, Publish, PutMetricFilter, PutPoints, PutTopic, TidyMonitoring,
+};
 use crate::outcome::Outcome;
 use crate::quotas::SetQuota;
 use crate::replication::{
@@ -265,6 +268,22 @@ commands! {
         SetBackupSchedule from 2: |state, by, command| state.set_backup_schedule(by.index, command);
         /// The result of a backup.
         NoteBackup from 2: |state, _, command| state.note_backup(command);
+        /// Changes of alarms.
+        EditAlarms from 2: |state, by, command| state.edit_alarms(by.index, command);
+        /// A change of a topic.
+        PutTopic from 2: |state, by, command| state.put_topic(by.index, command);
+        /// A message for a topic.
+        Publish from 2: |state, _, command| state.publish(command);
+        /// Messages that receivers have got.
+        NoteDeliveries from 2: |state, _, command| Ok(state.note_deliveries(command));
+        /// A change of a metric filter.
+        PutMetricFilter from 2: |state, _, command| state.put_metric_filter(command);
+        /// Points of metrics.
+        PutPoints from 2: |state, _, command| state.put_points(command);
+        /// Sums over records of the audit trail.
+        CountRecords from 2: |state, _, command| state.count_records(command);
+        /// The end of what monitoring has kept for long enough.
+        TidyMonitoring from 2: |state, _, command| Ok(state.tidy_monitoring(&command));
     }
 }
 

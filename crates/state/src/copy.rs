@@ -13,13 +13,14 @@ use crate::table::Table;
 impl State {
     /// Gives the state to another cluster, whose barrier has sealed the keys again.
     ///
-    /// No access key is in force there, and nothing is rotated or replicated. A founding has to follow.
+    /// No access key is in force there, and nothing is rotated, replicated or sent. A founding has to follow.
     #[must_use]
     pub fn for_another_cluster(mut self, keys: Vec<Resealed>) -> Self {
         self.reseal(0, Reseal { keys });
         self.deactivate_access_keys();
         self.end_rotations();
         self.end_replication();
+        self.end_notifications();
         self.trails = Table::default();
         (self.keyring, self.founding) = (None, None);
         (self.backup_schedule, self.backup_progress) = (None, None);

@@ -217,6 +217,7 @@ impl State {
         }
         if to == Level::FIRST {
             self.forget_certificates();
+            self.forget_monitoring();
         }
         self.take_level(to, held);
         // Every level knows this outcome, so that it may be remembered at all of them.

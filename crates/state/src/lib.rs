@@ -83,6 +83,7 @@ mod keys;
 mod labels;
 mod level;
 mod lists;
+mod monitoring;
 mod outcome;
 mod proposals;
 mod quotas;
@@ -140,6 +141,13 @@ pub use keys::{
     WrapForReplica,
 };
 pub use level::{Level, Levels, SetLevel, UnknownLevel, Upgrade};
+pub use monitoring::{
+    Alarm, AlarmChange, AlarmEdit, AlarmEvent, AlarmEventKind, AlarmState, AlarmStatus, AlarmTerms, Comparison,
+    CountRecords, CountedCalls, Datum, Delivery, Dimension, EditAlarms, FilterTerms, MessageAttribute, Meter, Metric,
+    MetricFilter, MetricWatch, MissingData, Monitoring, NewAlarm, NewAlarmState, NoteDeliveries, Notice, NoticeText,
+    Point, Points, Publish, PutMetricFilter, PutPoints, PutTopic, Series, SeriesKind, Stretch, Subscription,
+    TidyMonitoring, Topic, TopicTerms, Trial, Usage, UsageAmounts, UsageGroup, UsageRow, Watched, WeightedValue,
+};
 pub use outcome::{Applied, Outcome, Refusal};
 pub use proposals::{ProposalResult, Proposals};
 pub use quotas::{Quota, Quotas, SetQuota};

@@ -99,6 +99,8 @@ pub enum Applied {
     RotatorChanged,
     /// There is a history of changes.
     HistoryBegun,
+    /// A command of level 2 that has nothing to tell was carried out.
+    Noted,
 }
 
 /// A command that changed nothing.

@@ -22,6 +22,7 @@ use crate::invariants::BrokenInvariant;
 use crate::keyring::Keyring;
 use crate::keys::{Alias, DestroyedKey, EncryptionKey, Grant, RewrapJob};
 use crate::level::{Level, Upgrade};
+use crate::monitoring::{Alarm, AlarmEvent, Meter, MetricFilter, Notice, Points, Series, Stretch, Topic, Trial, Usage};
 use crate::proposals::ProposalResult;
 use crate::quotas::Quotas;
 use crate::replication::Replica;
@@ -206,6 +207,28 @@ records! {
         BackupSchedule(BackupSchedule) = 80 in backup_schedule;
         /// The progress of that; one at most.
         BackupProgress(BackupProgress) = 81 in backup_progress;
+        /// An alarm.
+        Alarm(Alarm) = 90 in monitoring.alarms;
+        /// An entry in the history of alarms.
+        AlarmEvent(AlarmEvent) = 91 in monitoring.events;
+        /// A topic.
+        Topic(Topic) = 92 in monitoring.topics;
+        /// A message that waits for receivers.
+        Notice(Notice) = 93 in monitoring.notices;
+        /// A metric filter.
+        MetricFilter(MetricFilter) = 94 in monitoring.filters;
+        /// A metric with one unit.
+        Series(Series) = 95 in monitoring.series;
+        /// Points of a series.
+        Points(Points) = 96 in monitoring.points;
+        /// The last record of a node's audit trail that is counted.
+        Meter(Meter) = 97 in monitoring.meters;
+        /// Sums of usage.
+        Usage(Usage) = 98 in monitoring.usage;
+        /// The start of the time that a secret is charged for.
+        Stretch(Stretch) = 99 in monitoring.stretches;
+        /// The start of an account's trial.
+        Trial(Trial) = 100 in monitoring.trials;
     }
 }
 
@@ -243,6 +266,9 @@ impl RecordKind {
                 | Self::Founding
                 | Self::BackupSchedule
                 | Self::BackupProgress
+                | Self::Meter
+                | Self::Stretch
+                | Self::Trial
         )
     }
 }

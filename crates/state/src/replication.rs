@@ -264,6 +264,7 @@ impl State {
         };
         self.drop_replica(&replica);
         self.index(Arc::new(promoted));
+        self.begin_stretch(found.uid);
         self.copy_belongings(index, &primary, found.uid);
         let mut primary = primary.as_ref().clone();
         primary.retain_wraps(|region| *region != replica.region);
@@ -356,7 +357,7 @@ impl State {
     }
 
     /// All of a secret's replicas, in the order of their numbers.
-    fn replicas_of(&self, primary: SecretUid) -> impl Iterator<Item = &Arc<Replica>> {
+    pub(crate) fn replicas_of(&self, primary: SecretUid) -> impl Iterator<Item = &Arc<Replica>> {
         let all = (primary, SecretUid(0))..=(primary, SecretUid(u64::MAX));
         self.replicas.links.range(all).filter_map(|(_, uid)| self.replicas.by_uid.get(uid))
     }

@@ -17,6 +17,7 @@ use crate::identity::{Cluster, Identities};
 use crate::keyring::Keyring;
 use crate::keys::{EncryptionKey, Keys};
 use crate::level::Upgrade;
+use crate::monitoring::Monitoring;
 use crate::proposals::Proposals;
 use crate::quotas::Quotas;
 use crate::replication::Replicas;
@@ -90,6 +91,7 @@ pub struct State {
     pub(crate) founding: Option<Arc<Founding>>,
     pub(crate) backup_schedule: Option<Arc<BackupSchedule>>,
     pub(crate) backup_progress: Option<Arc<BackupProgress>>,
+    pub(crate) monitoring: Monitoring,
 }
 
 impl State {
@@ -193,6 +195,7 @@ impl State {
             founding: _,
             backup_schedule: _,
             backup_progress: _,
+            monitoring: _,
         } = self;
         is_same(cluster.as_ref(), earlier.cluster.as_ref())
             && is_same(client_authorities.as_ref(), earlier.client_authorities.as_ref())
@@ -225,6 +228,7 @@ impl State {
 
     /// The opposite of [`Self::enter`].
     pub(crate) fn leave(&mut self, secret: &Secret) {
+        self.end_stretch(secret);
         self.arns.remove(&secret.arn);
         let Some(index) = self.namespaces.get_mut(&secret.namespace) else { return };
         index.by_name.remove(&secret.name);
@@ -236,6 +240,7 @@ impl State {
 
     /// Puts a secret in the place of itself as it was. Its name and its ARN are the same.
     pub(crate) fn replace(&mut self, secret: Secret) {
+        self.follow_usage(&secret);
         let secret = Arc::new(secret);
         let before = self.secrets.insert(secret.uid, secret.clone());
         self.refresh_replicas(&secret);

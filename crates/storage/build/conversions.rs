@@ -30,6 +30,8 @@ const NAMES: &[(&str, &str)] = &[
     ("OidcProviderFacts", "ProviderFacts"),
     ("Rotator", "RegisteredRotator"),
     ("VersionEntry", "VersionPart"),
+    ("AlarmEdit.change", "AlarmChange"),
+    ("AlarmTerms.watched", "Watched"),
     ("BindCertificate.holder", "Holder"),
     ("ChangeAccount.change", "AccountChange"),
     ("ChangeIdentity.change", "IdentityChange"),
@@ -68,9 +70,9 @@ const PAIRS: &[(&str, &str, &str)] = &[
 const INLINE: &str = "
     BeginRotation ChangeMfaDevice CloseAccount CreateAccessKey CreatePolicyVersion DeleteInlinePolicy Deleted
     EnableMfaDevice Granted KeyChanged KeyDeletionScheduled KeyRotated KeyringSet MaterialOfKey Membership PendingDeletion
-    PolicyOfIdentity PutInlinePolicy Replicated ResyncMfaDevice ReviewTokens Rewrapped RoleInUse RotationStepFailed
-    TagIdentity TagMfaDevice UntagIdentity UpdateAccessKey UpdateIdentity UpdateRole UpdateTrustPolicy UseMfaCode VersionOfPolicy
-    Written";
+    PolicyOfIdentity PutInlinePolicy Replicated ResyncMfaDevice RetagAlarm ReviewTokens Rewrapped RoleInUse
+    RotationStepFailed TagIdentity TagMfaDevice UntagIdentity UpdateAccessKey UpdateIdentity UpdateRole UpdateTrustPolicy
+    UseMfaCode VersionOfPolicy Written";
 
 /// Messages, enums and `oneof`s that have another form in `state`, or no type there.
 const BY_HAND: &str = "

@@ -13,6 +13,7 @@ mod history;
 mod identity;
 mod keys;
 mod levels;
+mod monitoring;
 mod rotations;
 mod trail;
 

@@ -184,6 +184,10 @@ error_codes! {
     InvalidEventCategory = "InvalidEventCategoryException", 400, true, InvalidArgument;
     /// A trail that there is not.
     TrailNotFound = "TrailNotFoundException", 400, true, NotFound;
+    /// A member that a request of CloudWatch needs.
+    MissingParameter = "MissingRequiredParameterException", 400, false, InvalidArgument;
+    /// Members of a request of CloudWatch that exclude each other.
+    InvalidParameterCombination = "InvalidParameterCombinationException", 400, false, InvalidArgument;
 }
 
 impl ErrorCode {

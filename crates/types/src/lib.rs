@@ -6,10 +6,13 @@
 
 pub mod address;
 pub mod consistency;
+pub mod csv;
+pub mod decimal;
 pub mod error;
 pub mod identity;
 pub mod ids;
 pub mod limits;
+pub mod month;
 pub mod names;
 pub mod plaintext;
 pub mod principal;
@@ -22,9 +25,11 @@ pub mod tls_mode;
 pub mod trail;
 
 pub use consistency::Consistency;
+pub use decimal::Decimal;
 pub use error::{ApiError, ErrorCode, GrpcStatus};
 pub use identity::{GroupName, IamPath, IdentityKind, PolicyName, RoleName, SessionName, UniqueId, UserName};
 pub use ids::{ClusterId, KeyId, NodeId, ProposalId};
+pub use month::Month;
 pub use names::{
     AccountId, AliasName, NameError, Namespace, Region, SecretArn, SecretId, SecretName, StagingLabel, Tag, ValueKind,
     VersionId,

@@ -520,3 +520,39 @@ pub const EVENTS_BYTES: usize = 2 << 20;
 pub const STRANGERS_RECORDED: u64 = 10;
 /// Unknown senders that are told apart within a second.
 pub const STRANGERS: usize = 1_000;
+
+// Monitoring. Alarms, topics and filters are counted in each region of an account.
+
+/// Entries in the lists of a request with 1,000 values for metrics, or with 500 queries.
+pub const METRIC_REQUEST_ENTRIES: usize = 16_384;
+/// Alarms of a region.
+pub const ALARMS_PER_REGION: usize = 1_000;
+/// Entries in the history of the alarms of a region; the oldest ones make room.
+pub const ALARM_EVENTS_PER_REGION: u64 = 5_000;
+/// Days for which the history of alarms is kept.
+pub const ALARM_EVENT_DAYS: u32 = 14;
+/// Topics of a region.
+pub const TOPICS_PER_REGION: usize = 100;
+/// Subscriptions of a topic.
+pub const SUBSCRIPTIONS_PER_TOPIC: usize = 20;
+/// Messages of a region that wait for their receivers.
+pub const NOTICES_PER_REGION: usize = 1_000;
+/// Bytes of those messages.
+pub const NOTICE_BYTES_PER_REGION: usize = 8 << 20;
+/// Metric filters of a region.
+pub const METRIC_FILTERS_PER_REGION: usize = 100;
+/// Metrics that an account makes itself, by PutMetricData and by metric filters.
+pub const CUSTOM_SERIES_PER_ACCOUNT: usize = 1_000;
+/// Points of those metrics, and as many of the built-in ones, beyond which old points lose their detail early. With
+/// twice as many, PutMetricData is refused.
+pub const POINTS_PER_ACCOUNT: u64 = 500_000;
+/// Different values that a point keeps for percentiles.
+pub const VALUES_PER_POINT: usize = 150;
+/// Months for which usage is kept, beside the present one.
+pub const USAGE_MONTHS: u32 = 13;
+/// Keys of tags that the usage of an account's month is told apart by.
+pub const USAGE_TAG_KEYS: usize = 20;
+/// Values of such a key, and principals, that have a row of their own.
+pub const USAGE_ROWS: usize = 1_000;
+/// Days of a free trial.
+pub const TRIAL_DAYS: u32 = 30;

@@ -22,6 +22,7 @@ const TABLE: &[(&str, &[&str])] = &[
     ("rotation", &[]),
     ("rotators", &["rotation", "proto"]),
     ("audit", &["key-service", "storage", "proto"]),
+    ("monitoring", &["state", "audit"]),
     ("backups", &["key-service", "storage", "net"]),
     (
         "service",
@@ -38,6 +39,7 @@ const TABLE: &[(&str, &[&str])] = &[
             "rotators",
             "audit",
             "backups",
+            "monitoring",
         ],
     ),
     ("grpc", &["api", "audit", "service", "proto", "net"]),

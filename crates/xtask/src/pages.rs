@@ -15,6 +15,7 @@ const PAGES: &[&str] = &[
     "deploy/backups.md",
     "deploy/databases.md",
     "deploy/observability/README.md",
+    "deploy/watch.md",
     "proto/README.md",
     "proto/conformance.md",
     "proto/several-nodes.md",

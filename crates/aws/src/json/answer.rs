@@ -108,6 +108,7 @@ impl Json {
             Value::Blob(bytes) => self.base64(bytes),
             Value::Flag(flag) => self.scalar(&flag),
             Value::Whole(number) => self.scalar(&number),
+            Value::Number(number) => self.scalar(&number),
             Value::Moment(moment) => self.seconds(moment),
             Value::Object(output) => {
                 self.raw(b"{");

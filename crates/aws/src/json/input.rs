@@ -21,7 +21,7 @@ use super::text::unescaped;
 /// SerializationException, which says where, and echoes nothing: `serde_json`'s own texts quote values. Validation for
 /// a body with more entries than any operation takes.
 pub(crate) fn read(body: &[u8], message: &Message, input: &mut dyn Input) -> Result<(), ApiError> {
-    must_be_bounded(body)?;
+    must_be_bounded(body, message.most_entries())?;
     let mut deserializer = serde_json::Deserializer::from_slice(body);
     let result = Object { message, input }.deserialize(&mut deserializer).and_then(|()| deserializer.end());
     result.map_err(|error| {
@@ -44,7 +44,7 @@ fn empty() -> ApiError {
 
 /// Refuses a body that is nested too deep, or whose lists and objects have too many entries: a few bytes of each may
 /// become a hundred. Members that are skipped count too.
-fn must_be_bounded(body: &[u8]) -> Result<(), ApiError> {
+fn must_be_bounded(body: &[u8], most_entries: usize) -> Result<(), ApiError> {
     let (mut depth, mut commas, mut in_string, mut escaped) = (0_usize, 0_usize, false, false);
     for byte in body {
         match (in_string, byte) {
@@ -63,8 +63,8 @@ fn must_be_bounded(body: &[u8]) -> Result<(), ApiError> {
             (false, b'}' | b']') => depth = depth.saturating_sub(1),
             (false, b',') => {
                 commas += 1;
-                if commas > limits::REQUEST_ENTRIES {
-                    let text = format!("The request has more than {} entries in its lists.", limits::REQUEST_ENTRIES);
+                if commas > most_entries {
+                    let text = format!("The request has more than {most_entries} entries in its lists.");
                     return Err(ApiError::new(ErrorCode::Validation, text));
                 }
             }
@@ -170,6 +170,8 @@ impl<'de> Visitor<'de> for Member<'_> {
             Slot::Secret(secret) => *secret = Some(Plaintext::copy_from(&secret_string(value)?)),
             Slot::Flag(flag) => *flag = Some(bool::deserialize(value)?),
             Slot::Whole(number) => *number = Some(value.deserialize_any(Whole)?),
+            Slot::Number(number) => *number = Some(f64::deserialize(value)?),
+            Slot::Numbers(numbers) => *numbers = Some(Vec::deserialize(value)?),
             Slot::Blob(bytes) => *bytes = Some(blob(value)?),
             Slot::Moment(moment) => *moment = Some(value.deserialize_any(Seconds)?),
             Slot::Texts(texts) => *texts = Some(Vec::deserialize(value)?),
@@ -256,7 +258,7 @@ impl Visitor<'_> for Whole {
 }
 
 /// A moment, as seconds since 1970 with or without a fraction.
-struct Seconds;
+pub(crate) struct Seconds;
 
 impl Visitor<'_> for Seconds {
     type Value = Timestamp;

@@ -12,4 +12,4 @@ mod text;
 pub(crate) use answer::{refused, write, write_enveloped};
 #[cfg(test)]
 pub(crate) use input::decode;
-pub(crate) use input::read;
+pub(crate) use input::{Seconds, read};

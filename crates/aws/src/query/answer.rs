@@ -14,6 +14,7 @@ pub(crate) const ANSWER_MEDIA_TYPE: &str = "text/xml";
 /// The answer of an operation, in the envelope that every answer has.
 pub(crate) fn answered(operation: Operation, output: &dyn Output, request_id: &str) -> Bytes {
     let mut out = Xml::default();
+    out.is_precise = operation.service() == AwsService::CloudWatch;
     let name = operation.declared().name;
     let root = format!("{name}Response");
     out.open_root(&root, operation.service().namespace());

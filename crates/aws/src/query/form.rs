@@ -36,10 +36,10 @@ fn once(form: &[u8], name: &str) -> Result<String, ApiError> {
 /// # Errors
 /// Serialization, which echoes no value.
 pub(crate) fn read(form: &[u8], message: &Message, input: &mut dyn Input) -> Result<(), ApiError> {
-    let mut parameters = Vec::new();
+    let (mut parameters, most) = (Vec::new(), message.most_entries().max(limits::FORM_PARAMETERS));
     for (count, (name, value)) in pairs(form).enumerate() {
-        if count == limits::FORM_PARAMETERS {
-            return Err(malformed(format!("The request has more than {} parameters.", limits::FORM_PARAMETERS)));
+        if count == most {
+            return Err(malformed(format!("The request has more than {most} parameters.")));
         }
         let value = Zeroizing::new(decoded(value)?.into_owned());
         parameters.push(Parameter { name: decoded(name)?.into_owned(), value });
@@ -175,7 +175,7 @@ mod tests {
             b"Tags.member.+1.Key=leak",
             b"Tags.member.99999999999999999999.Key=leak",
             b"Tags.member.leak.Key=leak",
-            b"Tags.entry.1.Key=leak",
+            b"Tags.item.1.Key=leak",
             b"Tags=leak",
             b"UserName..x=leak",
             b".=leak",

@@ -1,4 +1,4 @@
-//! The Query protocol, which IAM and STS speak: parameters in a form, answers in XML.
+//! The Query protocol, which IAM, STS, SNS and older clients of CloudWatch speak: parameters in a form, answers in XML.
 //!
 //! Only the type of a parameter counts here; the service checks its value. Parameters that the API does not know
 //! are skipped, none may come twice, and no value of a request comes back in an error.

@@ -3,13 +3,17 @@
 //! The parts of the parameters' names make a tree. The table of a message says what its members are.
 
 use api::{Field, Input, Message, Slot};
-use types::Plaintext;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use types::{Plaintext, Timestamp};
 use zeroize::Zeroizing;
 
-/// Parts of a parameter's name. The deepest of IAM has six: `ContextEntries.member.1.ContextKeyValues.member.1`.
-const DEPTH: usize = 8;
-/// Part in the name of a list's entry, before its number.
-const ENTRY: &str = "member";
+/// Parts of a parameter's name. The deepest has nine:
+/// `MetricDataQueries.member.1.MetricStat.Metric.Dimensions.member.1.Name`.
+const DEPTH: usize = 9;
+/// Part in the name of an entry of a list, or of a map, before its number.
+const OF_LIST: &str = "member";
+const OF_MAP: &str = "entry";
 
 /// A parameter of a request. Its value may be a secret.
 pub(super) struct Parameter {
@@ -90,6 +94,16 @@ impl<'a> Tree<'a> {
         text.parse().ok().filter(|_| !text.starts_with('+')).ok_or(Unfit::Type)
     }
 
+    fn number(self) -> Result<f64, Unfit> {
+        self.text()?.parse().map_err(|_| Unfit::Type)
+    }
+
+    /// A moment in ISO 8601.
+    fn moment(self) -> Result<Timestamp, Unfit> {
+        let moment: jiff::Timestamp = self.text()?.parse().map_err(|_| Unfit::Type)?;
+        u64::try_from(moment.as_millisecond()).map(Timestamp::from_millis).map_err(|_| Unfit::Type)
+    }
+
     fn members(self) -> Result<Members<'a>, Unfit> {
         if self.text().is_ok() { Err(Unfit::Type) } else { Ok(Members(self)) }
     }
@@ -105,7 +119,9 @@ impl<'a> Tree<'a> {
             return Ok(Vec::new());
         }
         let mut members = self.members()?;
-        let (Some((ENTRY, entries)), None) = (members.next(), members.next()) else { return Err(Unfit::Type) };
+        let (Some((OF_LIST | OF_MAP, entries)), None) = (members.next(), members.next()) else {
+            return Err(Unfit::Type);
+        };
         let numbered = entries.members()?.map(|(number, entry)| Ok((position(number)?, entry)));
         let mut numbered = numbered.collect::<Result<Vec<_>, Unfit>>()?;
         numbered.sort_unstable_by_key(|(number, _)| *number);
@@ -170,8 +186,21 @@ fn read_member(tree: Tree<'_>, field: &Field, slot: Slot<'_>) -> Result<(), Unfi
                 read(entry, field.message.ok_or(Unfit::Type)?, structures.push())?;
             }
         }
-        // No operation of the services that speak in forms has one.
-        Slot::Blob(_) | Slot::Map(_) | Slot::Moment(_) => return Err(Unfit::Type),
+        Slot::Number(number) => *number = Some(tree.number()?),
+        Slot::Numbers(numbers) => {
+            *numbers = Some(tree.entries()?.into_iter().map(Tree::number).collect::<Result<_, _>>()?);
+        }
+        Slot::Moment(moment) => *moment = Some(tree.moment()?),
+        Slot::Blob(bytes) => *bytes = Some(STANDARD.decode(tree.text()?).map_err(|_| Unfit::Type)?),
+        Slot::Map(pairs) => {
+            let pairs = pairs.insert(Default::default());
+            for entry in tree.entries()? {
+                let part = |name| entry.member(name)?.map_or(Ok(""), Tree::text).map(str::to_owned);
+                if pairs.insert(part("key")?, part("value")?).is_some() {
+                    return Err(Unfit::Twice);
+                }
+            }
+        }
     }
     Ok(())
 }

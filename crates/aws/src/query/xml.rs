@@ -16,7 +16,11 @@ const FIRST_BYTES: usize = 1 << 10;
 
 /// A document under construction. It may hold credentials, so it is zeroed, also where it grows.
 #[derive(Default)]
-pub(super) struct Xml(Zeroizing<String>);
+pub(super) struct Xml {
+    text: Zeroizing<String>,
+    /// True if moments have milliseconds. Those of IAM and STS have none.
+    pub(super) is_precise: bool,
+}
 
 impl Xml {
     /// Opens an element.
@@ -58,7 +62,8 @@ impl Xml {
             Value::Blob(bytes) => self.base64(name, bytes),
             Value::Flag(flag) => self.text(name, if flag { "true" } else { "false" }),
             Value::Whole(number) => self.text(name, &number.to_string()),
-            Value::Moment(moment) => self.text(name, &whole_seconds(moment)),
+            Value::Number(number) => self.text(name, &format!("{number:?}")),
+            Value::Moment(moment) => self.text(name, &iso_8601(moment, self.is_precise)),
             Value::Object(output) => {
                 self.open(name);
                 output.members(self);
@@ -90,19 +95,19 @@ impl Xml {
 
     /// Adds what was written before. Unlike a string's own growth, this leaves no copy behind.
     pub(super) fn raw(&mut self, written: &str) {
-        let needed = self.0.len() + written.len();
-        if needed > self.0.capacity() {
-            let capacity = needed.max(2 * self.0.capacity()).max(FIRST_BYTES);
+        let needed = self.text.len() + written.len();
+        if needed > self.text.capacity() {
+            let capacity = needed.max(2 * self.text.capacity()).max(FIRST_BYTES);
             let mut moved = Zeroizing::new(String::with_capacity(capacity));
-            moved.push_str(&self.0);
-            self.0 = moved;
+            moved.push_str(&self.text);
+            self.text = moved;
         }
-        self.0.push_str(written);
+        self.text.push_str(written);
     }
 
     /// The document, which is zeroed when the response has been sent.
     pub(super) fn finish(self) -> Bytes {
-        Bytes::from_owner(self.0)
+        Bytes::from_owner(self.text)
     }
 
     /// XML has no way to write most control characters, so that they are replaced.
@@ -132,11 +137,10 @@ impl Writer for Xml {
     }
 }
 
-/// ISO 8601, as IAM writes it.
-fn whole_seconds(moment: Timestamp) -> String {
-    let seconds = i64::try_from(moment.as_millis() / 1000).unwrap_or(i64::MAX);
-    let moment = jiff::Timestamp::from_second(seconds).unwrap_or(jiff::Timestamp::MAX);
-    moment.strftime("%Y-%m-%dT%H:%M:%SZ").to_string()
+fn iso_8601(moment: Timestamp, is_precise: bool) -> String {
+    let moment = jiff::Timestamp::from_millisecond(i64::try_from(moment.as_millis()).unwrap_or(i64::MAX));
+    let form = if is_precise { "%Y-%m-%dT%H:%M:%S%.3fZ" } else { "%Y-%m-%dT%H:%M:%SZ" };
+    moment.unwrap_or(jiff::Timestamp::MAX).strftime(form).to_string()
 }
 
 #[cfg(test)]

@@ -144,6 +144,7 @@ const EXAMPLES: &[(&str, &[&str])] = &[
         &["conclave backup schedule set --to s3://backup/prod --full 'cron(0 2 * * ? *)' \\\n      --every 5m \
              --keep 30d --credentials-secret ops/s3"],
     ),
+    ("usage report", &["conclave usage report --month 2026-11 --by tag:team --output csv"]),
     ("account create", &["conclave account create payments"]),
     (
         "rotator create",

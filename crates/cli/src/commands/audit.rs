@@ -138,7 +138,7 @@ async fn tail(client: &Client, asked: EventArgs, output: Output) -> anyhow::Resu
             }
             match output {
                 Output::Json => writeln!(out, "{}", event.cloud_trail_event)?,
-                Output::Text | Output::Table => write_line(&mut out, event)?,
+                Output::Text | Output::Table | Output::Csv => write_line(&mut out, event)?,
             }
         }
         out.flush()?;

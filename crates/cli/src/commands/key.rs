@@ -142,7 +142,7 @@ pub(crate) fn run(command: KeyCommand, output: Output) -> anyhow::Result<()> {
                 }
                 let decrypted = keys(&connection)?.decrypt(request).await?;
                 match output {
-                    Output::Text | Output::Table => print_value(&decrypted.plaintext),
+                    Output::Text | Output::Table | Output::Csv => print_value(&decrypted.plaintext),
                     Output::Json => output.print(
                         &json!({
                             "KeyId": decrypted.key_id,

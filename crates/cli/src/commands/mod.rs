@@ -26,6 +26,7 @@ mod session;
 mod shredding;
 mod trail;
 mod upgrade;
+pub(crate) mod usage;
 mod watch;
 
 use std::future::Future;

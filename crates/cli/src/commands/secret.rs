@@ -422,7 +422,7 @@ impl Listing {
     fn end(self) -> anyhow::Result<()> {
         match self.output {
             Output::Json => self.output.print(&json!({ "SecretList": self.json }), |_| Ok(())),
-            Output::Text | Output::Table => Ok(()),
+            Output::Text | Output::Table | Output::Csv => Ok(()),
         }
     }
 }
@@ -564,7 +564,7 @@ async fn random_password(client: &Client, args: PasswordArgs, output: Output) ->
     let password = client.get_random_password(request).await?;
     match output {
         Output::Json => output.print(&json!({ "RandomPassword": password.expose_str() }), |_| Ok(())),
-        Output::Text | Output::Table => print_value(&password),
+        Output::Text | Output::Table | Output::Csv => print_value(&password),
     }
 }
 

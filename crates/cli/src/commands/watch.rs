@@ -48,7 +48,7 @@ async fn print(client: &Client, wanted: Wanted, output: Output) -> anyhow::Resul
                     writeln!(out)?;
                 }
             }
-            Output::Text | Output::Table => text_line(&mut out, index, &event)?,
+            Output::Text | Output::Table | Output::Csv => text_line(&mut out, index, &event)?,
         }
         out.flush()?;
     }

@@ -13,10 +13,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
-use audit::{Located, NodeTrail, Unavailable, cloudtrail};
+use audit::{Located, NodeTrail, Trail, Unavailable, cloudtrail};
 use cli::files::{self, Access};
 use net::Trust;
-use types::Timestamp;
+use types::{NodeId, Timestamp};
 
 use self::file::FileSink;
 use self::https::HttpsSink;
@@ -102,6 +102,15 @@ pub(super) fn start(config: &Config, trail: &Arc<NodeTrail>) -> anyhow::Result<V
         thread.spawn(move || runtime.block_on(feed.run())).context("a thread for the audit trail")?;
     }
     Ok(all)
+}
+
+/// Returns a function that tells how many records of this node its slowest sink lacks.
+pub(super) fn lag(sinks: Vec<Progress>, trail: &Arc<NodeTrail>, node: NodeId) -> impl Fn() -> u64 + use<> {
+    let trail = Arc::downgrade(trail);
+    move || {
+        let end = trail.upgrade().and_then(|trail| trail.ends().get(&node).copied()).unwrap_or(0);
+        sinks.iter().map(|sink| end.saturating_sub(sink.sent())).max().unwrap_or(0)
+    }
 }
 
 fn sinks(audit: &Audit) -> anyhow::Result<Vec<(&'static str, Sink)>> {

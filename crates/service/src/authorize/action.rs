@@ -393,6 +393,84 @@ actions! {
     GetTrailStatus = "cloudtrail:GetTrailStatus";
     /// Tells which events a trail has.
     GetEventSelectors = "cloudtrail:GetEventSelectors";
+    /// Makes or changes an alarm on a metric.
+    PutMetricAlarm = "cloudwatch:PutMetricAlarm";
+    /// Makes or changes an alarm on other alarms.
+    PutCompositeAlarm = "cloudwatch:PutCompositeAlarm";
+    /// Lists alarms.
+    DescribeAlarms = "cloudwatch:DescribeAlarms";
+    /// Lists the alarms on a metric.
+    DescribeAlarmsForMetric = "cloudwatch:DescribeAlarmsForMetric";
+    /// Lists the changes of alarms.
+    DescribeAlarmHistory = "cloudwatch:DescribeAlarmHistory";
+    /// Gives an alarm a state by hand.
+    SetAlarmState = "cloudwatch:SetAlarmState";
+    /// Lets alarms tell their topics.
+    EnableAlarmActions = "cloudwatch:EnableAlarmActions";
+    /// Keeps alarms from telling their topics.
+    DisableAlarmActions = "cloudwatch:DisableAlarmActions";
+    /// Deletes alarms.
+    DeleteAlarms = "cloudwatch:DeleteAlarms";
+    /// Adds points to metrics.
+    PutMetricData = "cloudwatch:PutMetricData";
+    /// Reads several metrics.
+    GetMetricData = "cloudwatch:GetMetricData";
+    /// Reads one metric.
+    GetMetricStatistics = "cloudwatch:GetMetricStatistics";
+    /// Lists metrics.
+    ListMetrics = "cloudwatch:ListMetrics";
+    /// Tags an alarm.
+    TagAlarm = "cloudwatch:TagResource";
+    /// Takes tags off an alarm.
+    UntagAlarm = "cloudwatch:UntagResource";
+    /// Lists the tags of an alarm.
+    ListAlarmTags = "cloudwatch:ListTagsForResource";
+    /// Makes a topic.
+    CreateTopic = "sns:CreateTopic";
+    /// Deletes a topic.
+    DeleteTopic = "sns:DeleteTopic";
+    /// Lists topics.
+    ListTopics = "sns:ListTopics";
+    /// Describes a topic.
+    GetTopicAttributes = "sns:GetTopicAttributes";
+    /// Changes a topic.
+    SetTopicAttributes = "sns:SetTopicAttributes";
+    /// Adds a receiver to a topic.
+    Subscribe = "sns:Subscribe";
+    /// Takes a receiver off a topic.
+    Unsubscribe = "sns:Unsubscribe";
+    /// Lists the receivers of all topics.
+    ListSubscriptions = "sns:ListSubscriptions";
+    /// Lists the receivers of a topic.
+    ListSubscriptionsByTopic = "sns:ListSubscriptionsByTopic";
+    /// Describes a subscription.
+    GetSubscriptionAttributes = "sns:GetSubscriptionAttributes";
+    /// Changes a subscription.
+    SetSubscriptionAttributes = "sns:SetSubscriptionAttributes";
+    /// Sends a message to the receivers of a topic.
+    Publish = "sns:Publish";
+    /// Tags a topic.
+    TagTopic = "sns:TagResource";
+    /// Takes tags off a topic.
+    UntagTopic = "sns:UntagResource";
+    /// Lists the tags of a topic.
+    ListTopicTags = "sns:ListTagsForResource";
+    /// Names the log group of the audit trail.
+    DescribeLogGroups = "logs:DescribeLogGroups";
+    /// Names its stream.
+    DescribeLogStreams = "logs:DescribeLogStreams";
+    /// Reads its records, the oldest one first.
+    FilterLogEvents = "logs:FilterLogEvents";
+    /// Makes or changes a metric filter.
+    PutMetricFilter = "logs:PutMetricFilter";
+    /// Lists metric filters.
+    DescribeMetricFilters = "logs:DescribeMetricFilters";
+    /// Deletes a metric filter.
+    DeleteMetricFilter = "logs:DeleteMetricFilter";
+    /// Tries a pattern on texts.
+    TestMetricFilter = "logs:TestMetricFilter";
+    /// Reports usage and its cost.
+    DescribeUsage = "conclave:DescribeUsage";
     /// Verifies the audit trail, and shows its anchors.
     DescribeAuditTrail = "conclave:DescribeAuditTrail";
     /// Shows what is left of a key that was destroyed.
@@ -463,7 +541,8 @@ impl Action {
     /// Returns whether the action administers the cluster, which only the account may do that the cluster was started
     /// with. The consistency of a read concerns its caller alone, and each account sees the rotators that it was given.
     pub(super) fn administers(self) -> bool {
-        let is_of_each_account = matches!(self, Self::LeaseRead | Self::StaleRead | Self::ListRotators);
+        let is_of_each_account =
+            matches!(self, Self::LeaseRead | Self::StaleRead | Self::ListRotators | Self::DescribeUsage);
         self.name().starts_with("conclave:") && !is_of_each_account
     }
 

@@ -94,7 +94,7 @@ impl Reader {
             Told::Whole(number) => return i64::try_from(number).ok().map(Value::Whole),
             Told::Moment(moment) => return dated(moment, self.date_form).map(Value::Text),
             // Policies stand in the request that made them.
-            Told::Absent | Told::Document(_) | Told::Blob(_) | Told::Map(_) => {}
+            Told::Absent | Told::Number(_) | Told::Document(_) | Told::Blob(_) | Told::Map(_) => {}
         }
         None
     }

@@ -55,6 +55,7 @@ impl Parameters {
             Slot::Text(text) => text.as_deref().map(|text| self.text(text)),
             Slot::Flag(flag) => flag.map(Value::Flag),
             Slot::Whole(number) => number.map(Value::Whole),
+            Slot::Number(number) => number.map(|number| Value::Text(number.to_string())),
             Slot::Moment(moment) => moment.and_then(|moment| dated(moment, DATE)).map(Value::Text),
             Slot::Texts(texts) => {
                 texts.as_ref().map(|texts| Value::List(texts.iter().map(|text| self.text(text)).collect()))
@@ -69,7 +70,7 @@ impl Parameters {
                 Some(Value::List(entries))
             }
             // No secret and no bytes ever, whatever the list says.
-            Slot::Secret(_) | Slot::Blob(_) | Slot::One(_) | Slot::Many(_) => None,
+            Slot::Secret(_) | Slot::Blob(_) | Slot::Numbers(_) | Slot::One(_) | Slot::Many(_) => None,
         }
     }
 
@@ -167,7 +168,12 @@ mod tests {
                 Slot::Texts(texts) => *texts = Some(vec![text.to_owned()]),
                 Slot::One(structure) => fill(field.message.unwrap(), structure.fill(), canaries),
                 Slot::Many(structures) => fill(field.message.unwrap(), structures.push(), canaries),
-                Slot::Map(_) | Slot::Flag(_) | Slot::Whole(_) | Slot::Moment(_) => {}
+                Slot::Map(_)
+                | Slot::Flag(_)
+                | Slot::Whole(_)
+                | Slot::Number(_)
+                | Slot::Numbers(_)
+                | Slot::Moment(_) => {}
             }
         }
     }

@@ -132,7 +132,7 @@ impl Recording {
 
     /// Region that shows an event of a service.
     pub(super) fn region_of(&self, service: &str, region: &Region) -> String {
-        let is_regional = ["secretsmanager", "kms", "cloudtrail"].contains(&service);
+        let is_regional = ["secretsmanager", "kms", "cloudtrail", "cloudwatch", "sns", "logs"].contains(&service);
         let region = self.global_region.as_ref().filter(|_| !is_regional).unwrap_or(region);
         region.as_str().to_owned()
     }

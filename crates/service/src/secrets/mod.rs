@@ -42,7 +42,7 @@ pub(crate) use resource_policies::{
     DeleteResourcePolicy, GetResourcePolicy, ListResourcePolicies, PutResourcePolicy, ValidateResourcePolicy,
 };
 pub(crate) use restore::RestoreSecret;
-pub(crate) use rotation::{CancelRotateSecret, RotateSecret};
+pub(crate) use rotation::{CancelRotateSecret, RotateSecret, describe as describe_rotation};
 pub(crate) use rotation_progress::{DescribeRotation, RetryRotation, RollBackRotation};
 pub(crate) use tag::{TagResource, UntagResource};
 pub(crate) use update::UpdateSecret;

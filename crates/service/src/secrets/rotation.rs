@@ -111,7 +111,7 @@ impl Write for CancelRotateSecret {
 }
 
 /// The rotation of a secret; `None` if it was never configured.
-pub(super) fn describe(secret: &Secret) -> Option<RotationDescription> {
+pub(crate) fn describe(secret: &Secret) -> Option<RotationDescription> {
     let rotation = secret.rotation.as_deref()?;
     let rules = rotation.rules.as_ref();
     // Rules that have no schedule are not stored.

@@ -11,7 +11,7 @@ const ECHOED_CHARS: usize = 64;
 const LISTED_FAILURES: usize = 10;
 
 /// The pattern of a text.
-pub(super) struct Pattern {
+pub(crate) struct Pattern {
     /// As AWS prints it.
     pub(super) shown: &'static str,
     pub(super) matches: fn(&str) -> bool,
@@ -144,7 +144,7 @@ impl Constraints {
 
     /// Texts in a list, each of so many characters and, where there is one, of a pattern. AWS tells of the list as a
     /// whole, with all that its members must satisfy.
-    pub(super) fn each(
+    pub(crate) fn each(
         &mut self,
         path: &str,
         texts: &[String],

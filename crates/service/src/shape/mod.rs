@@ -14,7 +14,7 @@ mod resource_policies;
 mod rotation;
 mod rotator;
 pub(crate) mod secrets;
-mod tags;
+pub(crate) mod tags;
 
 pub(crate) use constraints::Constraints;
 pub(crate) use listing::{batch_get_secret_value, list_secret_version_ids, list_secrets};

@@ -12,7 +12,7 @@ use crate::api::TagInput;
 const RESERVED_PREFIX: &str = "aws:";
 
 /// Takes the keys of tags that go, each once.
-pub(super) fn take_keys(constraints: &mut Constraints, input: Option<Vec<String>>) -> Vec<Arc<str>> {
+pub(crate) fn take_keys(constraints: &mut Constraints, input: Option<Vec<String>>) -> Vec<Arc<str>> {
     let Some(keys) = input else {
         constraints.null("tagKeys");
         return Vec::new();
@@ -24,7 +24,7 @@ pub(super) fn take_keys(constraints: &mut Constraints, input: Option<Vec<String>
 }
 
 /// Takes the tags of an input, with the constraints of their shapes.
-pub(super) fn take(constraints: &mut Constraints, input: Option<Vec<TagInput>>) -> Vec<Tag> {
+pub(crate) fn take(constraints: &mut Constraints, input: Option<Vec<TagInput>>) -> Vec<Tag> {
     let mut tags = Vec::new();
     for (position, tag) in input.unwrap_or_default().into_iter().enumerate() {
         let member = format!("tags.{}.member", position + 1);
@@ -40,7 +40,7 @@ pub(super) fn take(constraints: &mut Constraints, input: Option<Vec<TagInput>>) 
 /// # Errors
 /// InvalidParameter for a reserved or duplicate key or a character that no tag has; InvalidRequest for more tags than a
 /// secret can have.
-pub(super) fn check(tags: &[Tag]) -> Result<(), ApiError> {
+pub(crate) fn check(tags: &[Tag]) -> Result<(), ApiError> {
     let mut keys = HashSet::new();
     for tag in tags {
         if tag.key.get(..RESERVED_PREFIX.len()).is_some_and(|start| start.eq_ignore_ascii_case(RESERVED_PREFIX)) {

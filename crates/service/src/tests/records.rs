@@ -1,5 +1,6 @@
 //! The audit trail has a record of each request, and nothing secret leaves without one.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -35,6 +36,14 @@ impl Trail for Full {
 
     fn add(&self, _: Record) -> Ticket {
         Ticket::ended(Err(Unavailable(REASON.to_owned())))
+    }
+
+    fn ends(&self) -> BTreeMap<NodeId, u64> {
+        BTreeMap::new()
+    }
+
+    fn each_after(&self, _: NodeId, after: u64, _: &mut dyn FnMut(&Located) -> bool) -> Result<u64, Unavailable> {
+        Ok(after)
     }
 
     fn find<'a>(&'a self, _: &'a Search) -> TrailFuture<'a, Page> {
@@ -96,6 +105,14 @@ impl Trail for CutOff {
 
     fn begin(&self, beginning: Record) -> Option<Ticket> {
         self.0.begin(beginning)
+    }
+
+    fn ends(&self) -> BTreeMap<NodeId, u64> {
+        BTreeMap::new()
+    }
+
+    fn each_after(&self, _: NodeId, after: u64, _: &mut dyn FnMut(&Located) -> bool) -> Result<u64, Unavailable> {
+        Ok(after)
     }
 
     fn find<'a>(&'a self, search: &'a Search) -> TrailFuture<'a, Page> {

@@ -19,6 +19,8 @@ use crate::api::keys::{
     CreateAliasInput, CreateGrantInput, CreateKeyInput, DecryptInput, DisableKeyInput, EncryptInput, PutKeyPolicyInput,
     ReEncryptInput,
 };
+use crate::api::monitoring::PutCompositeAlarmInput;
+use crate::api::topics::CreateTopicInput;
 use crate::api::{
     BatchGetSecretValueInput, CreateRotatorInput, CreateSecretInput, DeleteResourcePolicyInput, DescribeSecretInput,
     GetSecretValueInput, ListRotatorsInput, ListSecretsInput, PutResourcePolicyInput, PutSecretValueInput,
@@ -27,6 +29,7 @@ use crate::api::{
 use crate::authorize::{Action, authorize};
 use crate::caller::Caller;
 use crate::door::{Read, Write};
+use crate::monitoring;
 use crate::registry::{CreateRotator, ListRotators};
 use crate::{identity, keys, secrets};
 
@@ -56,6 +59,9 @@ struct Things {
     mfa_device: String,
     provider: String,
     certificate: String,
+    /// Name of an alarm, and of a topic.
+    alarm: String,
+    topic: String,
 }
 
 impl Things {
@@ -78,6 +84,7 @@ impl Things {
             (&self.mfa_device, "MFA-DEVICE"),
             (&self.provider, "PROVIDER"),
             (&self.certificate, "CERTIFICATE"),
+            (&self.alarm, "ALARM"),
         ];
         names.sort_by_key(|(name, _)| std::cmp::Reverse(name.len()));
         names.into_iter().fold(said.to_owned(), |said, (name, stands_for)| said.replace(name.as_str(), stands_for))
@@ -105,6 +112,8 @@ impl Things {
             mfa_device: self.mfa_device.replace("phone", "nodev"),
             provider: self.provider.replace("idp.example", "nop.example"),
             certificate: "spiffe://corp/nobody".to_owned(),
+            alarm: "nosiren".to_owned(),
+            topic: self.topic.replace(&self.alarm, "nosiren"),
         }
     }
 }
@@ -249,7 +258,19 @@ impl Tenants {
             ..Default::default()
         };
         self.write::<identity::BindCertificate>(root, bound).await.unwrap();
+        let (alarm, topic) = ("a-siren".to_owned(), format!("arn:aws:sns:us-east-1:{account}:a-siren"));
+        let rule = PutCompositeAlarmInput {
+            alarm_name: text(&alarm),
+            alarm_rule: text("TRUE"),
+            tags: tags(),
+            ..Default::default()
+        };
+        self.write::<monitoring::PutCompositeAlarm>(root, rule).await.unwrap();
+        let named = CreateTopicInput { name: text(&alarm), tags: tags(), ..Default::default() };
+        self.write::<monitoring::CreateTopic>(root, named).await.unwrap();
         Things {
+            alarm,
+            topic,
             secret,
             key,
             key_id,
@@ -318,6 +339,10 @@ async fn what_another_account_has_is_answered_as_if_it_were_not_there() {
         assert_eq!(asked, all, "each operation says in the table what it names");
         // Nothing has become of it.
         assert_eq!(tenants.get(owner, &there.secret).await.unwrap(), "value");
+        assert_eq!(
+            tenants.world.state().monitoring().all_alarms().filter(|alarm| alarm.terms.actions_enabled).count(),
+            1
+        );
     }
 }
 
@@ -555,8 +580,10 @@ async fn only_the_first_account_administers_the_cluster() {
         let view = tenants.world.door.view(caller, published.clone(), &mut record).unwrap();
         let request = crate::quotas::ListQuotasRequest;
         for action in Action::ALL.iter().filter(|action| action.name().starts_with("conclave:")) {
-            // The consistency of one's own reads is no administration, and neither is a look at one's own rotators.
-            let is_of_each_account = matches!(action, Action::LeaseRead | Action::StaleRead | Action::ListRotators);
+            // The consistency of one's own reads is no administration, and neither is a look at one's own rotators
+            // or usage.
+            let is_of_each_account =
+                matches!(action, Action::LeaseRead | Action::StaleRead | Action::ListRotators | Action::DescribeUsage);
             let is_let = is_let || is_of_each_account;
             assert_eq!(authorize(&view, *action, &request, &mut None).is_ok(), is_let, "{action:?}");
         }

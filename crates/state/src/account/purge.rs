@@ -42,6 +42,7 @@ impl State {
         room -= self.purge_secrets_of(account.id, room);
         room -= self.destroy_keys_of(index, account.id, room);
         room -= self.purge_identities_of(account.id, room);
+        room -= self.purge_monitoring_of(account.id, room);
         let state = if room > 0 { AccountState::Purged } else { AccountState::Purging };
         if state == AccountState::Purged {
             self.purge_root_of(account.id);

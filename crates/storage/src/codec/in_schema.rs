@@ -5,8 +5,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use state::{BuiltInPolicy, DataId, GrantId, Level, Lineage, SecretUid};
 use types::{
-    AccessKeyId, AccountId, AliasName, GroupName, IamPath, KeyId, NodeId, PolicyName, ProposalId, Region, RoleName,
-    SecretArn, SecretName, SessionName, StagingLabel, Timestamp, UniqueId, UserName, VersionId,
+    AccessKeyId, AccountId, AliasName, Decimal, GroupName, IamPath, KeyId, Month, NodeId, PolicyName, ProposalId,
+    Region, RoleName, SecretArn, SecretName, SessionName, StagingLabel, Timestamp, UniqueId, UserName, VersionId,
 };
 
 use super::DecodeError;
@@ -54,6 +54,7 @@ forms! {
     // The first level is absent: releases before levels do not know its fields.
     Level as u32: |level| if *level == Level::FIRST { 0 } else { level.0 },
         |number| (number != 1).then(|| Level(number.max(1)));
+    Month as u32: |month| month.0, |number| Some(Month(number));
     NodeId as u64: |id| id.0, |id| Some(NodeId(id));
     SecretUid as u64: |uid| uid.0, |uid| Some(SecretUid(uid));
     Timestamp as u64: |at| at.as_millis(), |ms| Some(Timestamp::from_millis(ms));
@@ -82,6 +83,23 @@ impl<const N: usize> InSchema<Bytes> for [u8; N] {
 
     fn from_schema(form: Bytes, field: Field) -> Result<Self, DecodeError> {
         form[..].try_into().map_err(|_| DecodeError::Length { field, expected: N, actual: form.len() })
+    }
+}
+
+/// Little-endian, without the bytes that only repeat the sign.
+impl InSchema<Bytes> for Decimal {
+    fn to_schema(&self) -> Bytes {
+        let parts = self.parts();
+        let repeated = if parts < 0 { parts.leading_ones() } else { parts.leading_zeros() };
+        let length = if parts == 0 { 0 } else { (128 - repeated) as usize / 8 + 1 };
+        Bytes::copy_from_slice(&parts.to_le_bytes()[..length])
+    }
+
+    fn from_schema(form: Bytes, field: Field) -> Result<Self, DecodeError> {
+        let is_negative = form.last().is_some_and(|byte| *byte >= 0x80);
+        let mut bytes = [if is_negative { 0xff } else { 0 }; 16];
+        bytes.get_mut(..form.len()).ok_or(DecodeError::Invalid(field))?.copy_from_slice(&form);
+        Ok(Self::from_parts(i128::from_le_bytes(bytes)))
     }
 }
 

@@ -2,6 +2,7 @@
 
 use cli::files;
 use http::HeaderValue;
+use http::header::AUTHORIZATION;
 use net::Posted;
 
 use super::{Event, SEND_TIMEOUT, authorities, lines, trust};
@@ -29,8 +30,8 @@ impl HttpsSink {
     }
 
     pub(super) async fn send(&self, events: &[Event]) -> anyhow::Result<()> {
-        let (authorization, body) = (self.authorization.clone(), lines(events).into());
-        let document = Posted { media_type: MEDIA_TYPE, authorization, body };
-        Ok(net::post(&self.url, trust(self.authorities.as_deref()), document, SEND_TIMEOUT).await?)
+        let headers = self.authorization.iter().map(|value| (AUTHORIZATION, value.clone())).collect();
+        let document = Posted { media_type: MEDIA_TYPE, headers, body: lines(events).into() };
+        Ok(net::post(&self.url, trust(self.authorities.as_deref()), document, SEND_TIMEOUT, |_, _| true).await?)
     }
 }

@@ -9,7 +9,14 @@ use super::Things;
 use crate::api::identity::*;
 use crate::api::keys;
 use crate::api::keys::*;
+use crate::api::monitoring::{
+    self, DeleteAlarmsInput, DisableAlarmActionsInput, EnableAlarmActionsInput, SetAlarmStateInput,
+};
 use crate::api::sessions::{AssumeRoleInput, GetAccessKeyInfoInput};
+use crate::api::topics::{
+    self, DeleteTopicInput, GetSubscriptionAttributesInput, GetTopicAttributesInput, ListSubscriptionsByTopicInput,
+    PublishInput, SetSubscriptionAttributesInput, SetTopicAttributesInput, UnsubscribeInput,
+};
 use crate::api::{
     AssociateCrossAccountReplicaInput, BatchGetSecretValueInput, CancelRotateSecretInput, CreateSecretInput,
     DeleteResourcePolicyInput, DeleteSecretInput, DescribeSecretInput, DisassociateCrossAccountReplicaInput,
@@ -22,7 +29,7 @@ use crate::api::{
 use crate::caller::Caller;
 use crate::door::UseCase;
 use crate::tests::world::{World, token};
-use crate::{identity as i, keys as k, secrets as s, sessions};
+use crate::{identity as i, keys as k, monitoring as m, secrets as s, sessions};
 
 /// Operations that name nothing of another account, or that no tenant may do in any case.
 pub(super) const NAMELESS: &[&str] = &[
@@ -49,6 +56,26 @@ pub(super) const NAMELESS: &[&str] = &[
     "cloudtrail:GetTrail",
     "cloudtrail:GetTrailStatus",
     "cloudtrail:GetEventSelectors",
+    "cloudwatch:PutMetricAlarm",
+    "cloudwatch:PutCompositeAlarm",
+    "cloudwatch:DescribeAlarms",
+    "cloudwatch:DescribeAlarmsForMetric",
+    "cloudwatch:DescribeAlarmHistory",
+    "cloudwatch:PutMetricData",
+    "cloudwatch:GetMetricData",
+    "cloudwatch:GetMetricStatistics",
+    "cloudwatch:ListMetrics",
+    "sns:CreateTopic",
+    "sns:ListTopics",
+    "sns:ListSubscriptions",
+    "logs:DescribeLogGroups",
+    "logs:DescribeLogStreams",
+    "logs:FilterLogEvents",
+    "logs:PutMetricFilter",
+    "logs:DescribeMetricFilters",
+    "logs:DeleteMetricFilter",
+    "logs:TestMetricFilter",
+    "conclave:DescribeUsage",
     "conclave:DescribeAuditTrail",
     "conclave:DescribeCluster",
     "conclave:CheckpointCluster",
@@ -132,6 +159,12 @@ const ROLE_ARN: Of<String> = |things| things.user_arn.replace("user/", "role/").
 const MFA_DEVICE: Of<String> = |things| things.mfa_device.clone();
 const PROVIDER: Of<String> = |things| things.provider.clone();
 const CERTIFICATE: Of<String> = |things| things.certificate.clone();
+const ALARM: Of<String> = |things| things.alarm.clone();
+const ALARMS: Of<Vec<String>> = |things| vec![things.alarm.clone()];
+const ALARM_ARN: Of<String> =
+    |things| things.topic.replace(":sns:", ":cloudwatch:").replace(&things.alarm, &format!("alarm:{}", things.alarm));
+const TOPIC: Of<String> = |things| things.topic.clone();
+const SUBSCRIPTION: Of<String> = |things| format!("{}:subscription", things.topic);
 const MALLORY: Of<String> = |_| "mallory".to_owned();
 const CODE: Of<Plaintext> = |_| Plaintext::copy_from(b"123456");
 const TOKEN: Of<String> = |_| token("first");
@@ -343,7 +376,32 @@ matrix! {
     write i::RevokeUserSessions: RevokeUserSessionsInput { user_name: USER };
     write sessions::AssumeRole: AssumeRoleInput { role_arn: ROLE_ARN, role_session_name: INLINE };
     read sessions::GetAccessKeyInfo: GetAccessKeyInfoInput { access_key_id: ACCESS_KEY };
+
+    write m::SetAlarmState: SetAlarmStateInput { alarm_name: ALARM, state_value: |_| "OK".to_owned(), state_reason: INLINE };
+    write m::EnableAlarmActions: EnableAlarmActionsInput { alarm_names: ALARMS };
+    write m::DisableAlarmActions: DisableAlarmActionsInput { alarm_names: ALARMS };
+    write m::DeleteAlarms: DeleteAlarmsInput { alarm_names: ALARMS };
+    write m::TagAlarm: AlarmTagInput { resource_arn: ALARM_ARN, tags: TAGS } made;
+    write m::UntagAlarm: AlarmUntagInput { resource_arn: ALARM_ARN, tag_keys: TAG_KEYS } made;
+    read m::ListAlarmTags: AlarmTagsInput { resource_arn: ALARM_ARN } made;
+    read m::GetTopicAttributes: GetTopicAttributesInput { topic_arn: TOPIC } made;
+    write m::SetTopicAttributes: SetTopicAttributesInput { topic_arn: TOPIC, attribute_name: |_| "DisplayName".to_owned() };
+    read m::ListSubscriptionsByTopic: ListSubscriptionsByTopicInput { topic_arn: TOPIC } made;
+    read m::GetSubscriptionAttributes: GetSubscriptionAttributesInput { subscription_arn: SUBSCRIPTION } made;
+    write m::SetSubscriptionAttributes: SetSubscriptionAttributesInput { subscription_arn: SUBSCRIPTION, attribute_name: |_| "FilterPolicy".to_owned() };
+    write m::Unsubscribe: UnsubscribeInput { subscription_arn: SUBSCRIPTION };
+    write m::Publish: PublishInput { topic_arn: TOPIC, message: INLINE } made;
+    write m::TagTopic: TopicTagInput { resource_arn: TOPIC, tags: TAGS } made;
+    write m::UntagTopic: TopicUntagInput { resource_arn: TOPIC, tag_keys: TAG_KEYS } made;
+    write m::DeleteTopic: DeleteTopicInput { topic_arn: TOPIC };
+    read m::ListTopicTags: TopicTagsInput { resource_arn: TOPIC } made;
 }
 
+type AlarmTagInput = monitoring::TagResourceInput;
+type AlarmUntagInput = monitoring::UntagResourceInput;
+type AlarmTagsInput = monitoring::ListTagsForResourceInput;
+type TopicTagInput = topics::TagResourceInput;
+type TopicUntagInput = topics::UntagResourceInput;
+type TopicTagsInput = topics::ListTagsForResourceInput;
 type KeyTagInput = keys::TagResourceInput;
 type KeyUntagInput = keys::UntagResourceInput;

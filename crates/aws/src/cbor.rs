@@ -1,0 +1,207 @@
+//! Smithy's RPC v2 in CBOR, which the newer clients of CloudWatch speak.
+//!
+//! No operation of CloudWatch has a secret, so a body is read into a tree, and an answer is written from one.
+
+use api::{Field, Input, Message, Output, Slot, Value, Writer};
+use bytes::Bytes;
+use ciborium::Value as Item;
+use serde::Serialize;
+use serde::de::Visitor;
+use types::{ApiError, ErrorCode, Timestamp, limits};
+
+use crate::json::Seconds;
+
+/// Value of the header `smithy-protocol`, in requests and in answers.
+pub(crate) const PROTOCOL: &str = "rpc-v2-cbor";
+/// The type of requests and answers.
+pub(crate) const MEDIA_TYPE: &str = "application/cbor";
+/// The tag of a moment in seconds since 1970. Source: RFC 8949, 3.4.2.
+const EPOCH: u64 = 1;
+
+/// Reads a whole body into an input. Members that the API does not know are skipped.
+///
+/// # Errors
+/// Serialization, which echoes nothing; Validation for more entries than the operation takes.
+pub(crate) fn read(mut body: &[u8], message: &Message, input: &mut dyn Input) -> Result<(), ApiError> {
+    if body.is_empty() {
+        return Ok(());
+    }
+    // An item of one byte takes 32 in the tree, so the items are counted first. A member is two.
+    if count_items(body) > 2 * message.most_entries() {
+        let text = format!("The request has more than {} entries in its lists.", message.most_entries());
+        return Err(ApiError::new(ErrorCode::Validation, text));
+    }
+    let item = ciborium::de::from_reader_with_recursion_limit(&mut body, limits::JSON_DEPTH).ok();
+    let item = item.filter(|_| body.is_empty());
+    let item = item.ok_or_else(|| ApiError::new(ErrorCode::Serialization, "The request body is not valid CBOR."))?;
+    structure(item, message, input).ok_or_else(|| {
+        let text = "The request body has a member that comes twice or is not of the type that the API defines.";
+        ApiError::new(ErrorCode::Serialization, text)
+    })
+}
+
+/// Counts the heads of items in a body, without a look at their nesting.
+fn count_items(mut body: &[u8]) -> usize {
+    let mut count = 0;
+    while let Some((head, rest)) = body.split_first() {
+        let (major, short) = (head >> 5, head & 31);
+        let Some((argument, rest)) =
+            rest.split_at_checked(if (24..28).contains(&short) { 1 << (short - 24) } else { 0 })
+        else {
+            break;
+        };
+        let long =
+            argument.iter().fold(0_usize, |length, byte| length.saturating_mul(256).saturating_add((*byte).into()));
+        // Bytes and texts have their content behind the head.
+        let content = match major {
+            2 | 3 if short < 24 => short.into(),
+            2 | 3 => long,
+            _ => 0,
+        };
+        (body, count) = (rest.get(content..).unwrap_or_default(), count + 1);
+    }
+    count
+}
+
+fn structure(item: Item, message: &Message, input: &mut dyn Input) -> Option<()> {
+    for (name, value) in item.into_map().ok()? {
+        let place = message.fields.iter().position(|field| Some(field.name) == name.as_text());
+        if let Some(place) = place.filter(|_| !value.is_null()) {
+            member(value, &message.fields[place], input.slot(place).filter(|slot| !slot.is_some())?)?;
+        }
+    }
+    Some(())
+}
+
+fn member(item: Item, field: &Field, slot: Slot<'_>) -> Option<()> {
+    match slot {
+        Slot::Text(text) => *text = Some(item.into_text().ok()?),
+        Slot::Flag(flag) => *flag = Some(item.as_bool()?),
+        Slot::Whole(whole) => *whole = Some(item.as_integer()?.try_into().ok()?),
+        Slot::Number(place) => *place = Some(number(&item)?),
+        Slot::Numbers(numbers) => *numbers = Some(item.as_array()?.iter().map(number).collect::<Option<_>>()?),
+        Slot::Moment(place) => *place = Some(moment(&item)?),
+        Slot::Texts(texts) => {
+            *texts =
+                Some(item.into_array().ok()?.into_iter().map(|text| text.into_text().ok()).collect::<Option<_>>()?);
+        }
+        Slot::One(one) => structure(item, field.message?, one.fill())?,
+        Slot::Many(many) => {
+            many.fill();
+            for entry in item.into_array().ok()? {
+                structure(entry, field.message?, many.push())?;
+            }
+        }
+        // No request of CloudWatch has one.
+        Slot::Secret(_) | Slot::Blob(_) | Slot::Map(_) => return None,
+    }
+    Some(())
+}
+
+/// A float. Encoders write a whole one as an integer.
+fn number(item: &Item) -> Option<f64> {
+    item.as_float().or_else(|| item.as_integer().map(|whole| i128::from(whole) as f64))
+}
+
+fn moment(item: &Item) -> Option<Timestamp> {
+    let (EPOCH, seconds) = item.as_tag()? else { return None };
+    Seconds.visit_f64::<serde::de::value::Error>(number(seconds)?).ok()
+}
+
+/// Writes an answer.
+pub(crate) fn write(output: &dyn Output) -> Bytes {
+    encoded(&item(Value::Object(output))).into()
+}
+
+/// The CBOR of a value.
+pub(crate) fn encoded(value: &impl Serialize) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    // A vector takes all bytes.
+    ciborium::into_writer(value, &mut bytes).map_or_else(|_| Vec::new(), |()| bytes)
+}
+
+fn item(value: Value<'_>) -> Item {
+    match value {
+        Value::Absent | Value::SecretText(_) | Value::SecretBlob(_) => Item::Null,
+        Value::Text(text) | Value::Document(text) => text.into(),
+        Value::Shown(shown) => shown.to_string().into(),
+        Value::Blob(bytes) => bytes.into(),
+        Value::Flag(flag) => flag.into(),
+        Value::Whole(whole) => whole.into(),
+        Value::Number(number) => number.into(),
+        Value::Moment(moment) => Item::Tag(EPOCH, Box::new((moment.as_millis() as f64 / 1_000.0).into())),
+        Value::Object(output) => {
+            let mut members = Members(Vec::new());
+            output.members(&mut members);
+            Item::Map(members.0)
+        }
+        Value::List(list) => {
+            let mut entries = Vec::new();
+            list.each(&mut |entry| entries.push(item(entry)));
+            Item::Array(entries)
+        }
+        Value::Map(pairs) => {
+            let mut entries = Vec::new();
+            pairs.each(&mut |name, value| entries.push((name.into(), item(value))));
+            Item::Map(entries)
+        }
+    }
+}
+
+struct Members(Vec<(Item, Item)>);
+
+impl Writer for Members {
+    fn is_aws(&self) -> bool {
+        true
+    }
+
+    fn member(&mut self, name: &'static str, value: Value<'_>) {
+        if !matches!(value, Value::Absent) {
+            self.0.push((name.into(), item(value)));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use api::RequestInput;
+    use api::monitoring::PutMetricDataInput;
+    use ciborium::cbor;
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn decode(body: &[u8]) -> Result<PutMetricDataInput, ErrorCode> {
+        let mut input = PutMetricDataInput::default();
+        let message = api::OPERATIONS[PutMetricDataInput::OPERATION].request;
+        read(body, message, &mut input).map(|()| input).map_err(|error| error.code)
+    }
+
+    #[test]
+    fn numbers_and_moments_are_read_in_each_of_their_forms() {
+        let at = Item::Tag(EPOCH, Box::new(1_798_000_000.5.into()));
+        let datum = cbor!({ "Timestamp" => at, "Values" => [1, 2.5], "Unit" => null, "Unknown" => [[]] }).unwrap();
+        let input = decode(&encoded(&cbor!({ "Namespace" => "app", "MetricData" => [datum] }).unwrap())).unwrap();
+        let datum = &input.metric_data.unwrap()[0];
+        assert_eq!(datum.timestamp, Some(Timestamp::from_millis(1_798_000_000_500)));
+        assert_eq!((datum.values.as_deref(), &datum.unit), (Some(&[1.0, 2.5][..]), &None));
+    }
+
+    #[test]
+    fn bodies_that_are_wrong_deep_or_long_are_refused() {
+        let twice = Item::Map(vec![("Namespace".into(), "a".into()), ("Namespace".into(), "b".into())]);
+        let deep = [vec![0x81; 100], vec![0]].concat();
+        for body in [encoded(&twice), encoded(&cbor!({ "Namespace" => 1 }).unwrap()), deep, vec![0xa0, 0], vec![0xa1]] {
+            assert_eq!(decode(&body).err(), Some(ErrorCode::Serialization));
+        }
+        let long = cbor!({ "Unknown" => vec![0; 40_000] }).unwrap();
+        assert_eq!(decode(&encoded(&long)).err(), Some(ErrorCode::Validation));
+    }
+
+    proptest! {
+        #[test]
+        fn no_body_makes_the_reader_panic(body in proptest::collection::vec(any::<u8>(), 0..64)) {
+            prop_assert!(matches!(decode(&body), Ok(_) | Err(ErrorCode::Serialization)));
+        }
+    }
+}

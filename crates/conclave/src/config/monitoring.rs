@@ -1,0 +1,171 @@
+//! The sections `[notify]` and `[usage]`. They must be the same on every node.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, anyhow, ensure};
+use cli::files;
+use serde::Deserialize;
+use service::{Destinations, MailServer, MailTls, NotifySettings, Prices, TrialKind};
+use types::{Decimal, Plaintext};
+
+use super::host_and_port;
+
+/// Bytes that a key for signatures has at least.
+const SIGNING_KEY_BYTES: usize = 16;
+
+/// The receivers that messages of topics may go to. Without this section there is none.
+#[derive(Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub(crate) struct Notify {
+    allow_networks: Option<Vec<String>>,
+    allow_hosts: Option<Vec<String>>,
+    /// True if a listed webhook may be on this machine.
+    allow_loopback: bool,
+    /// Authorities of webhooks; `None` for those of the system.
+    ca: Option<PathBuf>,
+    /// A private file with the key that signs messages to webhooks.
+    signing_key_file: Option<PathBuf>,
+    smtp: Option<Smtp>,
+}
+
+/// The server that takes e-mails.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Smtp {
+    /// `host:port`
+    address: String,
+    from: String,
+    allow_domains: Vec<String>,
+    #[serde(default)]
+    tls: MailTls,
+    #[serde(default)]
+    ca: Option<PathBuf>,
+    #[serde(default)]
+    username: Option<String>,
+    #[serde(default)]
+    password_file: Option<PathBuf>,
+}
+
+impl Notify {
+    /// As the service takes them.
+    ///
+    /// # Errors
+    /// A file cannot be read, or others may read it.
+    pub(crate) fn settings(&self) -> anyhow::Result<NotifySettings> {
+        let signing_key = self.signing_key_file.as_deref().map(private).transpose()?;
+        let is_long = |key: &Plaintext| key.expose_secret().len() >= SIGNING_KEY_BYTES;
+        ensure!(signing_key.iter().all(is_long), "signing_key_file: a key has at least {SIGNING_KEY_BYTES} bytes");
+        Ok(NotifySettings {
+            webhooks: self.webhooks()?,
+            allow_loopback: self.allow_loopback,
+            authorities: self.ca.as_deref().map(files::read_text).transpose()?,
+            signing_key,
+            mail: self.smtp.as_ref().map(Smtp::server).transpose()?,
+        })
+    }
+
+    fn webhooks(&self) -> anyhow::Result<Option<Destinations>> {
+        let (networks, hosts) = (self.allow_networks.as_deref(), self.allow_hosts.as_deref());
+        let listed = networks.or(hosts).map(|_| Destinations::parse(networks, hosts));
+        listed.transpose().map_err(|why| anyhow!("[notify]: {why}"))
+    }
+
+    pub(super) fn check(&self) -> anyhow::Result<()> {
+        self.webhooks()?;
+        let Some(smtp) = &self.smtp else { return Ok(()) };
+        smtp.place()?;
+        ensure!(!smtp.allow_domains.is_empty(), "[notify.smtp] allow_domains: at least one domain");
+        ensure!(
+            smtp.username.is_some() == smtp.password_file.is_some(),
+            "[notify.smtp]: username and password_file, or neither"
+        );
+        ensure!(
+            smtp.username.is_none() || smtp.tls != MailTls::None,
+            "[notify.smtp]: a password is not sent with tls = \"none\""
+        );
+        Ok(())
+    }
+}
+
+impl Smtp {
+    fn place(&self) -> anyhow::Result<(String, u16)> {
+        host_and_port(&self.address).context("[notify.smtp] address: host:port")
+    }
+
+    fn server(&self) -> anyhow::Result<MailServer> {
+        let (host, port) = self.place()?;
+        Ok(MailServer {
+            host,
+            port,
+            tls: self.tls,
+            authorities: self.ca.as_deref().map(files::read_text).transpose()?,
+            login: self.username.clone().zip(self.password_file.as_deref().map(private).transpose()?),
+            from: self.from.clone(),
+            domains: self.allow_domains.clone(),
+        })
+    }
+}
+
+/// The text of a private file, without the space around it.
+fn private(path: &Path) -> anyhow::Result<Plaintext> {
+    files::must_be_private(path)?;
+    Ok(Plaintext::copy_from(zeroize::Zeroizing::new(files::read_text(path)?).trim().as_bytes()))
+}
+
+/// The prices in reports of usage.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub(crate) struct Usage {
+    currency: String,
+    price_per_secret_month: f64,
+    price_per_10000_calls: f64,
+    trial: Trial,
+    /// False to put off the counting of this node's requests.
+    pub(crate) count_requests: bool,
+}
+
+#[derive(Clone, Copy, Debug, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+enum Trial {
+    PerSecret,
+    PerAccount,
+    None,
+}
+
+impl Default for Usage {
+    fn default() -> Self {
+        let (price_per_secret_month, price_per_10000_calls) = (0.40, 0.05);
+        Self {
+            currency: "USD".to_owned(),
+            price_per_secret_month,
+            price_per_10000_calls,
+            trial: Trial::PerSecret,
+            count_requests: true,
+        }
+    }
+}
+
+impl Usage {
+    /// As the service takes them.
+    ///
+    /// # Errors
+    /// The key that is no price or no currency.
+    pub(crate) fn prices(&self) -> anyhow::Result<Prices> {
+        let price = |key: &str, price: f64| {
+            let parsed = Decimal::parse(&price.to_string()).filter(|_| (0.0..=1e6).contains(&price));
+            parsed.with_context(|| format!("[usage] {key}: 0 to 1000000"))
+        };
+        let is_code = self.currency.len() == 3 && self.currency.bytes().all(|byte| byte.is_ascii_uppercase());
+        ensure!(is_code, "[usage] currency: three capital letters, such as USD");
+        Ok(Prices {
+            currency: self.currency.clone(),
+            secret_month: price("price_per_secret_month", self.price_per_secret_month)?,
+            ten_thousand_calls: price("price_per_10000_calls", self.price_per_10000_calls)?,
+            trial: match self.trial {
+                Trial::PerSecret => TrialKind::PerSecret,
+                Trial::PerAccount => TrialKind::PerAccount,
+                Trial::None => TrialKind::None,
+            },
+        })
+    }
+}

@@ -1,0 +1,97 @@
+//! The built-in metrics that are a value at a time. The leader measures them, and proposes those that have changed.
+
+use std::collections::BTreeMap;
+
+use state::{Datum, Metric, Point, SeriesKind, State};
+use types::{Decimal, KeyId, Namespace, Timestamp};
+
+use crate::tally::{SECURITY, metric};
+use crate::words::NO_UNIT;
+
+/// A built-in gauge.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Gauge {
+    /// Secrets of a region, with replicas and those that are marked for deletion.
+    SecretCount,
+    /// Cost of an account's present month so far, in a currency.
+    EstimatedCharges(String),
+    /// Secrets of a region whose window of rotation has ended without one.
+    RotationOverdue,
+    /// Time until a key is destroyed.
+    SecondsUntilKeyDeletion(KeyId),
+    /// Members of the cluster that wait to be unsealed.
+    SealedNodes,
+    /// Audit records that a receiver of a node's trail lacks.
+    AuditSinkLag,
+}
+
+impl Gauge {
+    /// The metric.
+    pub fn metric(&self) -> Metric {
+        match self {
+            Self::SecretCount => {
+                let dimensions = [
+                    ("Service", "Secrets Manager"),
+                    ("Type", "Resource"),
+                    ("Resource", "SecretCount"),
+                    ("Class", "None"),
+                ];
+                metric("AWS/SecretsManager", "ResourceCount", &dimensions)
+            }
+            Self::EstimatedCharges(currency) => {
+                let dimensions = [("ServiceName", "AWSSecretsManager"), ("Currency", currency)];
+                metric("AWS/Billing", "EstimatedCharges", &dimensions)
+            }
+            Self::RotationOverdue => metric(SECURITY, "RotationOverdue", &[]),
+            Self::SecondsUntilKeyDeletion(key) => {
+                metric(SECURITY, "SecondsUntilKeyDeletion", &[("KeyId", &key.to_string())])
+            }
+            Self::SealedNodes => metric(SECURITY, "SealedNodes", &[]),
+            Self::AuditSinkLag => metric(SECURITY, "AuditSinkLag", &[]),
+        }
+    }
+
+    /// A single reading, of a gauge that each node has by itself.
+    pub fn reading(&self, home: Namespace, value: u64, now: Timestamp) -> Datum {
+        let point = Point::of(now, value.into(), 1);
+        Datum { home, metric: self.metric(), unit: NO_UNIT.into(), kind: SeriesKind::Counter, is_fine: false, point }
+    }
+}
+
+/// The values of gauges at one time.
+#[derive(Debug, Default)]
+pub struct Gauges {
+    values: BTreeMap<(Namespace, Metric), Decimal>,
+    /// Names of the metrics that were measured in all regions.
+    measured: Vec<&'static str>,
+}
+
+impl Gauges {
+    /// Notes all values that the gauges of one name have. A gauge of that name without a value falls to 0, and one of a
+    /// key ends.
+    pub fn measure(&mut self, name: &'static str, values: impl IntoIterator<Item = (Namespace, Gauge, Decimal)>) {
+        self.measured.push(name);
+        self.values.extend(values.into_iter().map(|(home, gauge, value)| ((home, gauge.metric()), value)));
+    }
+
+    /// The points of the gauges that have another value in a state. Those of one account stand together.
+    pub fn changes(self, state: &State, now: Timestamp) -> Vec<Datum> {
+        let all = state.monitoring();
+        let mut next: BTreeMap<_, _> = self.values.into_iter().map(|(key, value)| (key, Some(value))).collect();
+        let gauges = all.all_series().filter(|series| series.kind == SeriesKind::Gauge);
+        for series in gauges.filter(|series| self.measured.contains(&&*series.metric.name)) {
+            let key = (series.home.clone(), series.metric.clone());
+            let is_of_key = series.metric.dimensions.iter().any(|dimension| &*dimension.name == "KeyId");
+            let value = *next.entry(key.clone()).or_insert((!is_of_key).then_some(Decimal::ZERO));
+            let last = all.point_before(series.uid, now.next()).filter(|point| point.count > Decimal::ZERO);
+            if last.map(|point| point.min) == value {
+                next.remove(&key);
+            }
+        }
+        let datum = |((home, metric), value): (_, Option<Decimal>)| {
+            let point = Point::of(now, value.unwrap_or_default(), u64::from(value.is_some()));
+            Datum { home, metric, unit: NO_UNIT.into(), kind: SeriesKind::Gauge, is_fine: false, point }
+        };
+        next.into_iter().map(datum).filter(|datum| state.is_open(datum.home.account)).collect()
+    }
+}

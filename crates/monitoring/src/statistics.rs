@@ -1,0 +1,153 @@
+//! Statistics of a metric, period by period.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+
+use state::{Metric, Monitoring, Point, Series, SeriesKind};
+use types::{Decimal, Namespace, Timestamp};
+
+use crate::number::float;
+
+const MINUTE_MS: u64 = 60_000;
+/// Different values that a period keeps for percentiles.
+const VALUES_PER_PERIOD: usize = 2_000;
+
+/// A number that stands for all values of a period.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Statistic {
+    /// The number of the values.
+    SampleCount,
+    /// The mean.
+    Average,
+    /// The sum.
+    Sum,
+    /// The least one.
+    Minimum,
+    /// The greatest one.
+    Maximum,
+    /// The least one that so many percent of them do not exceed.
+    Percentile(f64),
+}
+
+impl Statistic {
+    /// The statistics that have a name.
+    pub const NAMED: [(&'static str, Self); 5] = [
+        ("SampleCount", Self::SampleCount),
+        ("Average", Self::Average),
+        ("Sum", Self::Sum),
+        ("Minimum", Self::Minimum),
+        ("Maximum", Self::Maximum),
+    ];
+
+    /// Reads a name, or a percentile from `p0` to `p100`.
+    pub fn parse(text: &str) -> Option<Self> {
+        let named = Self::NAMED.iter().find(|(name, _)| *name == text).map(|(_, statistic)| *statistic);
+        named.or_else(|| {
+            let percent = float(Decimal::parse(text.strip_prefix('p').filter(|digits| digits.len() <= 14)?)?);
+            (0.0..=100.0).contains(&percent).then_some(Self::Percentile(percent))
+        })
+    }
+
+    /// The statistic of a period; `None` for a percentile of values that are not known any more.
+    pub fn of(self, point: &Point) -> Option<f64> {
+        Some(match self {
+            Self::SampleCount => float(point.count),
+            Self::Average => float(point.sum) / float(point.count),
+            Self::Sum => float(point.sum),
+            Self::Minimum => float(point.min),
+            Self::Maximum => float(point.max),
+            Self::Percentile(percent) => {
+                let (rank, mut seen) = (float(point.count) * percent / 100.0, 0.0);
+                let reached = point.distribution()?.into_iter().find(|one| {
+                    seen += float(one.count);
+                    seen >= rank
+                });
+                float(reached.map_or(point.max, |one| one.value))
+            }
+        })
+    }
+}
+
+impl fmt::Display for Statistic {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Percentile(percent) => write!(f, "p{percent}"),
+            named => fmt::Debug::fmt(named, f),
+        }
+    }
+}
+
+/// The series of a metric in the order of their units: the one of `unit`, or all.
+pub fn series_of<'a>(
+    all: &'a Monitoring,
+    home: &Namespace,
+    metric: &Metric,
+    unit: Option<&str>,
+) -> Vec<&'a Arc<Series>> {
+    let metric = metric.clone().sorted();
+    let of_metric = all.series_from(home, &metric).take_while(|series| series.metric == metric);
+    of_metric.filter(|series| unit.is_none_or(|unit| *series.unit == *unit)).collect()
+}
+
+/// The periods of a series that have data, oldest first. The first period begins at the start of `range`, and a gauge
+/// has values up to `now`. The caller bounds the number of periods.
+pub fn periods(
+    all: &Monitoring,
+    series: &Series,
+    range: (Timestamp, Timestamp),
+    period_seconds: u32,
+    now: Timestamp,
+) -> Vec<Point> {
+    let (from, until) = range;
+    let period_ms = u64::from(period_seconds.max(1)) * 1_000;
+    let start_of = |at: Timestamp| from.as_millis() + (at.as_millis() - from.as_millis()) / period_ms * period_ms;
+    let mut periods: BTreeMap<u64, Point> = BTreeMap::new();
+    let mut add = |point: &Point| {
+        let start = start_of(point.at);
+        let period = periods.entry(start).and_modify(|period| period.add_keeping(point, VALUES_PER_PERIOD));
+        period.or_insert_with(|| Point { at: Timestamp::from_millis(start), ..point.clone() });
+    };
+    if series.kind != SeriesKind::Gauge {
+        all.points(series.uid, from, until).for_each(add);
+        return periods.into_values().collect();
+    }
+    let mut changes: Vec<&Point> = all.point_before(series.uid, from).into_iter().collect();
+    changes.extend(all.points(series.uid, from, until));
+    changes.sort_by_key(|point| point.at);
+    let last = until.min(now.next()).as_millis();
+    let ends = changes.iter().skip(1).map(|next| next.at.as_millis().min(last)).chain([last]);
+    for (point, end) in changes.iter().zip(ends).filter(|(point, _)| point.count > Decimal::ZERO) {
+        // The value counts once for each minute that begins while it holds.
+        let mut minute = point.at.max(from).as_millis().next_multiple_of(MINUTE_MS);
+        while minute < end {
+            let at = Timestamp::from_millis(minute);
+            let minutes = (end.min(start_of(at) + period_ms) - minute).div_ceil(MINUTE_MS);
+            add(&Point::of(at, point.min, minutes));
+            minute += minutes * MINUTE_MS;
+        }
+    }
+    periods.into_values().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn statistics_are_those_of_the_values() {
+        let mut point = Point::of(Timestamp::ZERO, 1.into(), 1);
+        (2..=100).for_each(|value| point.add(&Point::of(Timestamp::ZERO, value.into(), 1)));
+        let of = |name| Statistic::parse(name).unwrap().of(&point).unwrap();
+        let names = ["SampleCount", "Average", "Sum", "Minimum", "Maximum", "p0", "p50", "p99.5", "p100"];
+        assert_eq!(names.map(of), [100.0, 50.5, 5_050.0, 1.0, 100.0, 1.0, 50.0, 100.0, 100.0]);
+        assert!(["sum", "p", "p101", "p-1", "tm99"].into_iter().all(|name| Statistic::parse(name).is_none()));
+    }
+
+    #[test]
+    fn a_point_with_too_many_values_has_no_percentiles() {
+        let mut point = Point::of(Timestamp::ZERO, 0.into(), 1);
+        (1..=150).for_each(|value| point.add(&Point::of(Timestamp::ZERO, value.into(), 1)));
+        assert_eq!((Statistic::Percentile(50.0).of(&point), Statistic::Maximum.of(&point)), (None, Some(150.0)));
+    }
+}

@@ -1,0 +1,91 @@
+//! The words of CloudWatch's API. Source: its model.
+
+use state::{AlarmState, Comparison, MissingData};
+use types::{Region, Timestamp};
+
+/// The states of an alarm, in the order in which AWS lists them in errors.
+pub const STATES: [(&str, AlarmState); 3] =
+    [("INSUFFICIENT_DATA", AlarmState::InsufficientData), ("ALARM", AlarmState::Alarm), ("OK", AlarmState::Ok)];
+
+/// The comparisons with a threshold.
+pub const COMPARISONS: [(&str, Comparison); 4] = [
+    ("GreaterThanOrEqualToThreshold", Comparison::AtLeast),
+    ("GreaterThanThreshold", Comparison::Above),
+    ("LessThanThreshold", Comparison::Below),
+    ("LessThanOrEqualToThreshold", Comparison::AtMost),
+];
+
+/// The meanings of a period without data.
+pub const MISSING_DATA: [(&str, MissingData); 4] = [
+    ("missing", MissingData::Missing),
+    ("ignore", MissingData::Ignore),
+    ("breaching", MissingData::Breaching),
+    ("notBreaching", MissingData::NotBreaching),
+];
+
+/// The unit of points that name none.
+pub const NO_UNIT: &str = "None";
+
+/// The units of points.
+pub const UNITS: [&str; 27] = [
+    "Seconds",
+    "Microseconds",
+    "Milliseconds",
+    "Bytes",
+    "Kilobytes",
+    "Megabytes",
+    "Gigabytes",
+    "Terabytes",
+    "Bits",
+    "Kilobits",
+    "Megabits",
+    "Gigabits",
+    "Terabits",
+    "Percent",
+    "Count",
+    "Bytes/Second",
+    "Kilobytes/Second",
+    "Megabytes/Second",
+    "Gigabytes/Second",
+    "Terabytes/Second",
+    "Bits/Second",
+    "Kilobits/Second",
+    "Megabits/Second",
+    "Gigabits/Second",
+    "Terabits/Second",
+    "Count/Second",
+    NO_UNIT,
+];
+
+/// The word of a meaning in one of these tables.
+pub fn word_of<T: PartialEq>(table: &[(&'static str, T)], meaning: &T) -> &'static str {
+    table.iter().find(|(_, known)| known == meaning).map_or("", |(word, _)| word)
+}
+
+/// The name of a region in messages: the long one of AWS for the regions of `conclave dev`, else its own.
+pub(crate) fn long_name(region: &Region) -> &str {
+    match region.as_str() {
+        "us-east-1" => "US East (N. Virginia)",
+        "us-east-2" => "US East (Ohio)",
+        "us-west-1" => "US West (N. California)",
+        "us-west-2" => "US West (Oregon)",
+        "eu-west-1" => "EU (Ireland)",
+        "eu-central-1" => "EU (Frankfurt)",
+        own => own,
+    }
+}
+
+/// `2026-12-23T04:26:40.123Z`.
+pub fn iso_8601(moment: Timestamp) -> String {
+    dated(moment, "%Y-%m-%dT%H:%M:%S%.3fZ")
+}
+
+/// A moment as the JSON of alarms has it: `2026-12-23T04:26:40.123+0000`.
+pub(crate) fn with_offset(moment: Timestamp) -> String {
+    dated(moment, "%Y-%m-%dT%H:%M:%S%.3f+0000")
+}
+
+pub(crate) fn dated(moment: Timestamp, form: &str) -> String {
+    let moment = jiff::Timestamp::from_millisecond(i64::try_from(moment.as_millis()).unwrap_or(i64::MAX));
+    moment.unwrap_or(jiff::Timestamp::MAX).strftime(form).to_string()
+}

@@ -1,0 +1,164 @@
+//! Monitoring: the operations of CloudWatch, SNS and CloudWatch Logs, the report of usage, and the loops behind them.
+//!
+//! ```text
+//! every node   count      its audit records -> points and calls in the state
+//! the leader   measure    gauges, and the end of old points
+//!              evaluate   points -> states of alarms, with their messages
+//!              deliver    messages -> receivers
+//! ```
+//!
+//! No request waits for any of it. The crate `monitoring` has the meaning, and `state` the records.
+
+mod alarm_lists;
+mod alarms;
+mod count;
+mod deliver;
+mod evaluate;
+mod filters;
+mod log_group;
+mod mail;
+mod measure;
+mod points;
+mod publish;
+mod queries;
+mod receivers;
+mod shape;
+mod subject;
+mod subscriptions;
+mod tags;
+mod topics;
+mod usage;
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use ::monitoring::Prices;
+use consensus::Proposal;
+use state::Command;
+use types::{KeyId, Principal, ProposalId, limits};
+
+pub(crate) use self::alarm_lists::{DescribeAlarmHistory, DescribeAlarms, DescribeAlarmsForMetric};
+pub(crate) use self::alarms::{
+    DeleteAlarms, DisableAlarmActions, EnableAlarmActions, PutCompositeAlarm, PutMetricAlarm, SetAlarmState,
+};
+#[cfg(test)]
+pub(crate) use self::count::count;
+pub(crate) use self::filters::{DeleteMetricFilter, DescribeMetricFilters, PutMetricFilter, TestMetricFilter};
+pub(crate) use self::log_group::{DescribeLogGroups, DescribeLogStreams, FilterLogEvents};
+pub use self::mail::{MailServer, MailTls};
+pub(crate) use self::points::PutMetricData;
+pub(crate) use self::publish::Publish;
+pub(crate) use self::queries::{GetMetricData, GetMetricStatistics, ListMetrics};
+pub use self::receivers::NotifySettings;
+use self::receivers::Receivers;
+pub(crate) use self::subscriptions::{
+    GetSubscriptionAttributes, ListSubscriptions, ListSubscriptionsByTopic, SetSubscriptionAttributes, Unsubscribe,
+};
+pub(crate) use self::tags::{ListAlarmTags, ListTopicTags, TagAlarm, TagTopic, UntagAlarm, UntagTopic};
+pub(crate) use self::topics::{CreateTopic, DeleteTopic, GetTopicAttributes, ListTopics, SetTopicAttributes};
+pub(crate) use self::usage::GetUsageReport;
+use crate::door::Door;
+use crate::replicated::Replicated;
+use crate::service::Service;
+
+/// The settings of monitoring. They must be the same on every node, or a change of the leader changes them.
+#[derive(Debug, Default)]
+pub struct MonitoringSettings {
+    /// The receivers that messages may go to.
+    pub notify: NotifySettings,
+    /// The prices in reports of usage.
+    pub prices: Prices,
+    /// True if this node leaves its requests out of metrics and usage for now. They are counted when it is false again.
+    pub skips_counting: bool,
+    /// Ports of this node that are not in its membership.
+    pub ports: Vec<u16>,
+}
+
+/// The settings as the node uses them.
+pub(crate) struct Monitor {
+    receivers: Arc<Receivers>,
+    prices: Prices,
+}
+
+impl Service {
+    /// Has the node count its requests, and look after alarms and messages whenever it leads. `sink_lag` tells how
+    /// many audit records the slowest receiver of this node's trail lacks.
+    ///
+    /// # Errors
+    /// The setting of the mail server that cannot be used.
+    pub fn monitor(
+        &self,
+        settings: MonitoringSettings,
+        sink_lag: impl Fn() -> u64 + Send + 'static,
+    ) -> Result<(), String> {
+        let MonitoringSettings { notify, prices, skips_counting, ports } = settings;
+        let reach = self.reach(notify.destinations(), ports);
+        let receivers = Arc::new(Receivers::new(notify, reach)?);
+        self.door.monitor.get_or_init(|| Monitor { receivers: receivers.clone(), prices });
+        let door = Arc::downgrade(&self.door);
+        if !skips_counting {
+            tokio::spawn(count::run(door.clone()));
+        }
+        tokio::spawn(measure::run(door.clone(), sink_lag));
+        tokio::spawn(evaluate::run(door.clone()));
+        tokio::spawn(deliver::run(door, receivers));
+        Ok(())
+    }
+}
+
+/// Proposes a command of the cluster itself, and returns whether it was carried out.
+async fn propose(door: &Door<impl Replicated>, command: Command) -> bool {
+    let decided_at = door.replicated.local_state().applied_index;
+    let id = ProposalId::new(decided_at, key_service::random());
+    let proposal = Proposal { id, principal: Principal::System, decided_at, command };
+    let receipt = door.replicated.propose(proposal, Instant::now() + limits::REQUEST_DEADLINE).await;
+    receipt.is_ok_and(|receipt| receipt.outcome.is_ok())
+}
+
+/// A random UUID.
+fn new_id() -> String {
+    KeyId(crate::keys::new_uuid()).to_string()
+}
+
+/// Declares use cases: the action, the input, the request that a function makes of it, and the output.
+macro_rules! use_case {
+    ($($(#[$doc:meta])* $name:ident: $action:ident, $input:ty => $parse:expr => $request:ty => $output:ty;)+) => {$(
+        $(#[$doc])*
+        pub(crate) struct $name;
+
+        impl $crate::door::UseCase for $name {
+            type Input = $input;
+            type Request = $request;
+            type Output = $output;
+
+            const ACTION: $crate::authorize::Action = $crate::authorize::Action::$action;
+
+            fn parse(input: $input, home: &types::Namespace) -> Result<$request, types::ApiError> {
+                let parse: fn($input, &types::Namespace) -> Result<$request, types::ApiError> = $parse;
+                parse(input, home)
+            }
+        }
+    )+};
+}
+
+/// Makes writes of use cases whose answer says nothing but that it is done. A function plans the command, or none.
+macro_rules! plain_write {
+    ($($name:ident = $plan:expr;)+) => {$(
+        impl $crate::door::Write for $name {
+            fn plan(
+                request: &$crate::authorize::Authorized<'_, Self::Request>,
+                view: &$crate::door::View<'_>,
+            ) -> Result<$crate::door::Plan<Self::Output>, types::ApiError> {
+                let plan: fn(&Self::Request, &$crate::door::View<'_>) -> Result<Option<state::Command>, types::ApiError> = $plan;
+                let done = || $crate::door::Plan::Answer(Default::default());
+                Ok(plan(request, view)?.map_or_else(done, $crate::door::Plan::Propose))
+            }
+
+            fn output(applied: state::Applied, _: &Self::Request, _: &$crate::door::View<'_>) -> Option<Self::Output> {
+                (applied == state::Applied::Noted).then(Default::default)
+            }
+        }
+    )+};
+}
+
+use {plain_write, use_case};

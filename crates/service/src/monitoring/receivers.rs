@@ -1,0 +1,229 @@
+//! The receivers of messages that the operator allows, and the form in which a webhook gets one.
+//!
+//! A tenant names the receiver, and the connection comes from a node. So nothing is allowed until the operator lists
+//! it, and each connection goes to an address that was checked after its name was resolved (`reach.rs`).
+
+use std::fmt::Write as _;
+use std::time::Duration;
+
+use ::monitoring::iso_8601;
+use aws_lc_rs::hmac;
+use http::{HeaderMap, HeaderName, HeaderValue, Uri};
+use lettre::Address;
+use net::{Posted, Trust};
+use serde_json::{Map, Value, json};
+use state::{Notice, Subscription, Topic};
+use tokio::net::lookup_host;
+use tokio::time::timeout;
+use types::Plaintext;
+
+use super::mail::{MailServer, Mailer};
+use super::subscriptions::arn_of;
+use crate::reach::{Destinations, LOOK_UP_TIMEOUT, Reach};
+
+/// Time for a receiver to take a message. Source: SNS developer guide.
+pub(super) const SEND_TIMEOUT: Duration = Duration::from_secs(15);
+const ENDPOINT_BYTES: usize = 2_048;
+
+/// The receivers that messages may go to.
+#[derive(Debug, Default)]
+pub struct NotifySettings {
+    /// Networks and hosts of webhooks; `None` for no webhook at all.
+    pub webhooks: Option<Destinations>,
+    /// True if a webhook may be on this machine.
+    pub allow_loopback: bool,
+    /// Authorities of webhooks in PEM; `None` for those of the system.
+    pub authorities: Option<String>,
+    /// Key of the HMAC in the header `x-conclave-signature`.
+    pub signing_key: Option<Plaintext>,
+    /// The server that takes e-mails; `None` for no e-mail at all.
+    pub mail: Option<MailServer>,
+}
+
+impl NotifySettings {
+    pub(super) fn destinations(&self) -> Destinations {
+        self.webhooks.clone().unwrap_or_else(Destinations::nowhere)
+    }
+}
+
+/// The place of a receiver.
+pub(super) enum Endpoint {
+    Https { host: String, port: u16 },
+    Email(Address),
+}
+
+impl Endpoint {
+    /// Reads the members of a subscription. The error repeats none of them: a URL may hold a credential.
+    pub(super) fn parse(protocol: &str, text: &str) -> Result<Self, &'static str> {
+        let fitting = Some(text).filter(|text| text.len() <= ENDPOINT_BYTES);
+        match protocol {
+            "https" => fitting
+                .and_then(Self::of_url)
+                .ok_or("Invalid parameter: Endpoint Reason: it is https://HOST[:PORT]/PATH"),
+            "email" => {
+                fitting.and_then(|text| text.parse().ok()).map(Self::Email).ok_or("Invalid parameter: Email address")
+            }
+            _ => Err("Invalid parameter: Protocol Reason: the protocols are https and email"),
+        }
+    }
+
+    fn of_url(text: &str) -> Option<Self> {
+        let url: Uri = text.parse().ok()?;
+        let server =
+            url.authority().filter(|server| url.scheme_str() == Some("https") && !server.as_str().contains('@'))?;
+        let port = if server.as_str() == server.host() { 443 } else { server.port_u16()? };
+        Some(Self::Https { host: server.host().trim_matches(['[', ']']).to_owned(), port })
+    }
+}
+
+pub(super) struct Receivers {
+    destinations: Destinations,
+    reach: Reach,
+    allow_loopback: bool,
+    authorities: Option<String>,
+    signing_key: Option<hmac::Key>,
+    mailer: Option<Mailer>,
+}
+
+impl Receivers {
+    pub(super) fn new(settings: NotifySettings, reach: Reach) -> Result<Self, String> {
+        Ok(Self {
+            destinations: settings.destinations(),
+            reach,
+            allow_loopback: settings.allow_loopback,
+            authorities: settings.authorities,
+            signing_key: settings.signing_key.map(|key| hmac::Key::new(hmac::HMAC_SHA256, key.expose_secret())),
+            mailer: settings.mail.map(Mailer::new).transpose()?,
+        })
+    }
+
+    /// Returns whether messages may go to an endpoint. Nothing is sent to it.
+    pub(super) async fn allows(&self, endpoint: &Endpoint) -> bool {
+        let (host, port) = match endpoint {
+            Endpoint::Email(address) => return self.mailer.as_ref().is_some_and(|mailer| mailer.allows(address)),
+            Endpoint::Https { host, .. } if !self.destinations.may_have(host) => return false,
+            Endpoint::Https { host, port } => (host.as_str(), *port),
+        };
+        let nodes = self.reach.nodes().await;
+        let found = timeout(LOOK_UP_TIMEOUT, lookup_host((host, port))).await;
+        found
+            .into_iter()
+            .flatten()
+            .flatten()
+            .any(|address| self.reach.allows(host, address, &nodes, self.allow_loopback))
+    }
+
+    /// Sends a message. The error has no part of the endpoint.
+    pub(super) async fn send(&self, topic: &Topic, subscription: &Subscription, notice: &Notice) -> Result<(), String> {
+        match Endpoint::parse(&subscription.protocol, &subscription.endpoint)? {
+            Endpoint::Https { .. } => self.post(topic, subscription, notice).await,
+            Endpoint::Email(to) => {
+                let mailer = self.mailer.as_ref().filter(|mailer| mailer.allows(&to));
+                mailer.ok_or("[notify.smtp] does not allow the address")?.send(to, topic, notice).await
+            }
+        }
+    }
+
+    async fn post(&self, topic: &Topic, subscription: &Subscription, notice: &Notice) -> Result<(), String> {
+        let body = if subscription.is_raw { notice.text.message.to_string() } else { envelope(topic, notice) };
+        let texts = [
+            ("x-amz-sns-message-type", Some("Notification".to_owned())),
+            ("x-amz-sns-message-id", Some(notice.text.id.to_string())),
+            ("x-amz-sns-topic-arn", Some(topic.arn())),
+            ("x-amz-sns-subscription-arn", Some(arn_of(topic, subscription))),
+            ("x-amz-sns-rawdelivery", subscription.is_raw.then(|| "true".to_owned())),
+            ("x-conclave-signature", self.signing_key.as_ref().map(|key| signature(key, &body))),
+        ];
+        let header = |(name, text): (_, Option<String>)| {
+            Some((HeaderName::from_static(name), HeaderValue::try_from(text?).ok()?))
+        };
+        let headers: HeaderMap = texts.into_iter().filter_map(header).collect();
+        let document = Posted { media_type: "text/plain; charset=UTF-8", headers, body: body.into() };
+        let trust = self.authorities.as_deref().map_or(Trust::System { thumbprints: &[] }, Trust::Authorities);
+        let nodes = self.reach.nodes().await;
+        let may_reach = |host: &str, address| self.reach.allows(host, address, &nodes, self.allow_loopback);
+        let sent = net::post(&subscription.endpoint, trust, document, SEND_TIMEOUT, may_reach).await;
+        sent.map_err(|error| match std::error::Error::source(&error) {
+            Some(cause) => format!("{error}: {cause}"),
+            None => error.to_string(),
+        })
+    }
+}
+
+/// A message as SNS sends it, without the members that lead to AWS's own servers.
+fn envelope(topic: &Topic, notice: &Notice) -> String {
+    let text = &notice.text;
+    let mut envelope = json!({
+        "Type": "Notification",
+        "MessageId": &*text.id,
+        "TopicArn": topic.arn(),
+        "Message": &*text.message,
+        "Timestamp": iso_8601(notice.at),
+    });
+    if let Some(subject) = &text.subject {
+        envelope["Subject"] = (**subject).into();
+    }
+    if !text.attributes.is_empty() {
+        let typed = text
+            .attributes
+            .iter()
+            .map(|one| (one.name.to_string(), json!({ "Type": &*one.data_type, "Value": &*one.value })));
+        envelope["MessageAttributes"] = Value::Object(typed.collect::<Map<_, _>>());
+    }
+    envelope.to_string()
+}
+
+/// `sha256=` and the HMAC of the body in hexadecimal digits.
+fn signature(key: &hmac::Key, body: &str) -> String {
+    hmac::sign(key, body.as_bytes()).as_ref().iter().fold("sha256=".to_owned(), |mut text, byte| {
+        write!(text, "{byte:02x}").expect("a String takes every text");
+        text
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn receivers(networks: &[&str], hosts: &[&str], allow_loopback: bool) -> Receivers {
+        let owned = |texts: &[&str]| texts.iter().map(|text| (*text).to_owned()).collect::<Vec<_>>();
+        let listed = Destinations::parse(Some(&owned(networks)), Some(&owned(hosts))).unwrap();
+        let settings = NotifySettings { webhooks: Some(listed.clone()), allow_loopback, ..NotifySettings::default() };
+        Receivers::new(settings, Reach::to(listed)).unwrap()
+    }
+
+    async fn allows(receivers: &Receivers, url: &str) -> bool {
+        receivers.allows(&Endpoint::parse("https", url).unwrap()).await
+    }
+
+    /// Addresses are only compared here. No connection is made.
+    #[tokio::test]
+    async fn only_listed_receivers_are_allowed() {
+        let listed = receivers(&["192.0.2.0/24"], &[], false);
+        assert!(allows(&listed, "https://192.0.2.7/hook").await);
+        assert!(!allows(&listed, "https://198.51.100.7/hook").await);
+
+        let everything = receivers(&["0.0.0.0/0", "::/0"], &["localhost"], false);
+        for never in ["127.0.0.1", "[::1]", "[::ffff:127.0.0.1]", "localhost", "169.254.169.254", "0.0.0.0"] {
+            assert!(!allows(&everything, &format!("https://{never}/")).await, "{never}");
+        }
+        assert!(allows(&receivers(&[], &["localhost"], true), "https://localhost:8443/").await);
+        assert!(!allows(&receivers(&[], &["localhost"], true), "https://127.0.0.1:8443/").await);
+
+        let default = Receivers::new(NotifySettings::default(), Reach::default()).unwrap();
+        assert!(!allows(&default, "https://192.0.2.7/hook").await);
+        assert!(!default.allows(&Endpoint::parse("email", "ann@example.com").unwrap()).await);
+    }
+
+    #[test]
+    fn endpoints_have_the_form_of_their_protocol() {
+        let refused = [
+            ("https", "http://example.com/"),
+            ("https", "https://ann:password@example.com/"),
+            ("https", "https://example.com:99999/"),
+            ("email", "ann@example.com\r\nBcc: bob@example.com"),
+            ("sqs", "arn:aws:sqs:us-east-1:000000000000:queue"),
+        ];
+        assert!(refused.iter().all(|(protocol, text)| Endpoint::parse(protocol, text).is_err()));
+    }
+}

@@ -1,0 +1,109 @@
+//! Tags of alarms and of topics.
+
+use api::{Output, Writer, answers};
+use state::{AlarmChange, Command, TopicTerms};
+use types::{ApiError, ErrorCode, Namespace, Tag, limits};
+
+use super::alarms::edit;
+use super::shape::{self, invalid};
+use super::subject::{On, Subject};
+use super::{plain_write, use_case};
+use crate::api::{TagInput, monitoring, topics};
+use crate::authorize::Authorized;
+use crate::door::{Read, View};
+use crate::shape::Constraints;
+
+use_case! {
+    /// Adds tags to an alarm, or gives its tags other values.
+    TagAlarm: TagAlarm, monitoring::TagResourceInput => |input, home| tag(alarm(input.resource_arn, home)?, input.tags) => On<()> => Done;
+    /// Takes tags off an alarm.
+    UntagAlarm: UntagAlarm, monitoring::UntagResourceInput => |input, home| untag(alarm(input.resource_arn, home)?, input.tag_keys) => On<()> => Done;
+    /// Lists the tags of an alarm.
+    ListAlarmTags: ListAlarmTags, monitoring::ListTagsForResourceInput => |input, home| Ok(alarm(input.resource_arn, home)?.with(())) => On<()> => Tags;
+    /// Adds tags to a topic, or gives its tags other values.
+    TagTopic: TagTopic, topics::TagResourceInput => |input, home| tag(topic(input.resource_arn, home)?, input.tags) => On<()> => Done;
+    /// Takes tags off a topic.
+    UntagTopic: UntagTopic, topics::UntagResourceInput => |input, home| untag(topic(input.resource_arn, home)?, input.tag_keys) => On<()> => Done;
+    /// Lists the tags of a topic.
+    ListTopicTags: ListTopicTags, topics::ListTagsForResourceInput => |input, home| Ok(topic(input.resource_arn, home)?.with(())) => On<()> => Tags;
+}
+
+plain_write! {
+    TagAlarm = retag_alarm;
+    UntagAlarm = retag_alarm;
+    TagTopic = retag_topic;
+    UntagTopic = retag_topic;
+}
+
+impl Read for ListAlarmTags {
+    async fn act(request: Authorized<'_, On<()>>, view: &View<'_>) -> Result<Tags, ApiError> {
+        // A deleted alarm has no tags, and is no error. Source: recorded from AWS.
+        let was_there =
+            || view.state().monitoring().alarm_events(&view.namespace).any(|event| event.alarm == request.subject.name);
+        tags_after(&request, view).or_else(|error| was_there().then(Vec::new).ok_or(error)).map(Tags)
+    }
+}
+
+impl Read for ListTopicTags {
+    async fn act(request: Authorized<'_, On<()>>, view: &View<'_>) -> Result<Tags, ApiError> {
+        tags_after(&request, view).map(Tags)
+    }
+}
+
+fn alarm(arn: Option<String>, home: &Namespace) -> Result<Subject, ApiError> {
+    let mut constraints = Constraints::default();
+    let arn = constraints.required("resourceARN", arn, 1..=1_024);
+    constraints.finish().map(|()| Subject::alarm_by_arn(home, arn))
+}
+
+fn topic(arn: Option<String>, home: &Namespace) -> Result<Subject, ApiError> {
+    Subject::topic_by_arn(home, "ResourceArn", arn)
+}
+
+fn tag(subject: Subject, given: Option<Vec<TagInput>>) -> Result<On<()>, ApiError> {
+    Ok(On { tags: shape::tags(given)?, ..subject.with(()) })
+}
+
+fn untag(subject: Subject, given: Option<Vec<String>>) -> Result<On<()>, ApiError> {
+    let mut constraints = Constraints::default();
+    let tag_keys = crate::shape::tags::take_keys(&mut constraints, given);
+    constraints.finish().map(|()| On { tag_keys, ..subject.with(()) })
+}
+
+/// The tags that the subject has after a request.
+fn tags_after(request: &On<()>, view: &View<'_>) -> Result<Vec<Tag>, ApiError> {
+    let none = || ApiError::new(ErrorCode::ResourceNotFound, "Resource does not exist");
+    let stays = |tag: &&Tag| !request.tag_keys.contains(&tag.key) && request.tags.iter().all(|new| new.key != tag.key);
+    let kept = request.subject.tags(view).ok_or_else(none)?.iter().filter(stays);
+    let tags: Vec<Tag> = kept.chain(&request.tags).cloned().collect();
+    if tags.len() > limits::TAGS_PER_REQUEST {
+        return Err(invalid(format!("A resource has at most {} tags.", limits::TAGS_PER_REQUEST)));
+    }
+    Ok(tags)
+}
+
+fn retag_alarm(request: &On<()>, view: &View<'_>) -> Result<Option<Command>, ApiError> {
+    let tags = tags_after(request, view)?;
+    Ok(request.subject.find_alarm(view).and_then(|alarm| edit(view, vec![alarm.edit(AlarmChange::Retag { tags })])))
+}
+
+fn retag_topic(request: &On<()>, view: &View<'_>) -> Result<Option<Command>, ApiError> {
+    let (tags, topic) = (tags_after(request, view)?, request.subject.existing_topic(view)?);
+    Ok(Some(Command::PutTopic(topic.with(Some(TopicTerms { tags, ..topic.terms.clone() })))))
+}
+
+pub(crate) struct Tags(Vec<Tag>);
+
+/// An answer that is a structure without members in AWS's model.
+#[derive(Default)]
+pub(crate) struct Done;
+
+impl Output for Done {
+    fn members(&self, _: &mut dyn Writer) {}
+}
+
+answers! {
+    Tags: |tags| {
+        "Tags": tags.0,
+    }
+}

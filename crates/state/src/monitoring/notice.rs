@@ -1,0 +1,170 @@
+//! Messages that wait for their receivers.
+//!
+//! A message is a record from the moment that it is published until the leader has noted its last receiver. A new
+//! leader sends what is left. So a receiver may get a message twice, and then with the same id.
+
+use std::sync::Arc;
+
+use types::{ApiError, ErrorCode, Namespace, Timestamp, limits};
+
+use super::{Monitoring, Topic, of_home};
+use crate::outcome::{Applied, Outcome, Refusal};
+use crate::state::State;
+use crate::table::Stored;
+
+const FULL: &str = "Too many messages of this region wait for their receivers. Try again later.";
+
+/// A message that some receivers of its topic still lack.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Notice {
+    /// Number of the record.
+    pub uid: u64,
+    /// Account and region.
+    pub home: Namespace,
+    /// Name of the topic.
+    pub topic: Arc<str>,
+    /// The message.
+    pub text: NoticeText,
+    /// Time when it was published.
+    pub at: Timestamp,
+    /// Ids of the subscriptions that lack it.
+    pub waiting: Vec<Arc<str>>,
+}
+
+/// A message.
+#[derive(Clone, PartialEq, Eq)]
+pub struct NoticeText {
+    /// The id that receivers see, a UUID.
+    pub id: Arc<str>,
+    /// The subject.
+    pub subject: Option<Arc<str>>,
+    /// The text.
+    pub message: Arc<str>,
+    /// The attributes.
+    pub attributes: Vec<MessageAttribute>,
+}
+
+/// An attribute of a message.
+#[derive(Clone, PartialEq, Eq)]
+pub struct MessageAttribute {
+    /// Name.
+    pub name: Arc<str>,
+    /// `String`, `String.Array`, `Number` or `Binary`.
+    pub data_type: Arc<str>,
+    /// The value; bytes are in base 64.
+    pub value: Arc<str>,
+}
+
+/// A message for a topic.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Publish {
+    /// Account and region.
+    pub home: Namespace,
+    /// Name of the topic.
+    pub topic: Arc<str>,
+    /// [`Topic::changed_at`] that the request was decided on.
+    pub decided_on: u64,
+    /// The message.
+    pub text: NoticeText,
+}
+
+/// The leader's report of receivers that need a message no more.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NoteDeliveries {
+    /// The messages with their receivers.
+    pub deliveries: Vec<Delivery>,
+}
+
+/// A message and one of its receivers.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Delivery {
+    /// Account and region.
+    pub home: Namespace,
+    /// [`Notice::uid`].
+    pub notice: u64,
+    /// Id of the subscription.
+    pub subscription: Arc<str>,
+}
+
+impl NoticeText {
+    /// Bytes of the text and the attributes.
+    pub fn bytes(&self) -> usize {
+        let of =
+            |attribute: &MessageAttribute| attribute.name.len() + attribute.data_type.len() + attribute.value.len();
+        self.message.len() + self.attributes.iter().map(of).sum::<usize>()
+    }
+}
+
+impl Monitoring {
+    /// The messages of all accounts; those of one region in the order in which they were published.
+    pub fn notices(&self) -> impl Iterator<Item = &Arc<Notice>> {
+        self.notices.values()
+    }
+
+    fn has_room_for(&self, home: &Namespace, text: &NoticeText) -> bool {
+        let waiting = of_home(&self.notices, (home.clone(), 0)..);
+        let (count, bytes) =
+            waiting.fold((1, text.bytes()), |(count, bytes), one| (count + 1, bytes + one.text.bytes()));
+        count <= limits::NOTICES_PER_REGION && bytes <= limits::NOTICE_BYTES_PER_REGION
+    }
+}
+
+impl State {
+    pub(crate) fn publish(&mut self, command: Publish) -> Outcome {
+        let topic = self.monitoring.topic(&command.home, &command.topic);
+        let topic = topic.filter(|topic| topic.changed_at == command.decided_on).ok_or(Refusal::Conflict)?.clone();
+        if !self.monitoring.has_room_for(&topic.home, &command.text) {
+            return Err(ApiError::new(ErrorCode::Throttling, FULL).into());
+        }
+        self.add_notice(&topic, command.text);
+        Ok(Applied::Noted)
+    }
+
+    /// Publishes the message of an alarm; false if its account and region lack the topic. The oldest messages make room: one receiver
+    /// that is down must not keep news from the others.
+    pub(super) fn tell_topic(&mut self, home: &Namespace, arn: &str, text: &NoticeText) -> bool {
+        let topic = arn.rsplit(':').next().and_then(|name| self.monitoring.topic(home, name));
+        let Some(topic) = topic.filter(|topic| topic.arn() == arn).cloned() else { return false };
+        while !self.monitoring.has_room_for(home, text) {
+            let Some(oldest) = of_home(&self.monitoring.notices, (home.clone(), 0)..).next() else { break };
+            let key = oldest.key();
+            self.monitoring.notices.remove(&key);
+        }
+        self.add_notice(&topic, text.clone());
+        true
+    }
+
+    fn add_notice(&mut self, topic: &Topic, text: NoticeText) {
+        let waiting: Vec<_> = topic.terms.subscriptions.iter().map(|subscription| subscription.id.clone()).collect();
+        if !waiting.is_empty() {
+            let (uid, home, topic) = (self.draw_uid(), topic.home.clone(), topic.name.clone());
+            self.monitoring.notices.put(Notice { uid, home, topic, text, at: self.time, waiting });
+        }
+    }
+
+    pub(crate) fn note_deliveries(&mut self, command: NoteDeliveries) -> Applied {
+        for Delivery { home, notice, subscription } in command.deliveries {
+            let Some(notice) = self.monitoring.notices.remove(&(home, notice)) else { continue };
+            let mut notice = Arc::unwrap_or_clone(notice);
+            notice.waiting.retain(|id| *id != subscription);
+            if !notice.waiting.is_empty() {
+                self.monitoring.notices.put(notice);
+            }
+        }
+        Applied::Noted
+    }
+}
+
+impl Stored for Notice {
+    type Key = (Namespace, u64);
+
+    fn key(&self) -> Self::Key {
+        (self.home.clone(), self.uid)
+    }
+
+    fn number(&self) -> u64 {
+        self.uid
+    }
+}
+
+debug_as_name!(Notice, NoticeText, MessageAttribute, Publish);

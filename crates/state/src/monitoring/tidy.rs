@@ -1,0 +1,67 @@
+//! The end of old points, of old entries in the history of alarms, and of old months of usage.
+
+use std::sync::Arc;
+
+use types::{Month, Timestamp, limits};
+
+use super::series::{Series, TIERS};
+use super::{AlarmEvent, Monitoring, Usage, remove_where};
+use crate::outcome::Applied;
+use crate::state::State;
+
+/// Records of each kind that one command folds or removes.
+const AT_ONCE: usize = 1_000;
+
+/// The end of what monitoring has kept for long enough, as much as one command ends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TidyMonitoring {
+    /// The time that a quorum of the nodes agreed on when this was proposed.
+    pub not_after: Timestamp,
+}
+
+impl Monitoring {
+    /// Returns whether [`TidyMonitoring`] has something to do at a time.
+    pub fn has_to_tidy(&self, now: Timestamp) -> bool {
+        self.series.values().any(|series| self.due_tier(series, now).is_some())
+            || self.events.values().any(|event| is_outdated(event, now))
+            || self.usage.values().next().is_some_and(|usage| is_settled(usage, now))
+    }
+
+    /// The finest tier whose oldest record has to be folded.
+    fn due_tier(&self, series: &Series, now: Timestamp) -> Option<usize> {
+        TIERS.iter().position(|tier| {
+            let oldest = self.records_of(series.uid, tier.grain).next();
+            oldest.is_some_and(|record| now.since(record.start).as_secs() >= tier.span + tier.kept)
+        })
+    }
+}
+
+impl State {
+    pub(crate) fn tidy_monitoring(&mut self, command: &TidyMonitoring) -> Applied {
+        let now = self.stamped.min(command.not_after);
+        let due = self.monitoring.series.values().filter(|series| self.monitoring.due_tier(series, now).is_some());
+        let due: Vec<Arc<Series>> = due.take(AT_ONCE).cloned().collect();
+        let mut left = AT_ONCE;
+        for mut series in due.into_iter().map(Arc::unwrap_or_clone) {
+            while let Some(place) = self.monitoring.due_tier(&series, now).filter(|_| left > 0) {
+                self.fold_oldest(&mut series, place);
+                left -= 1;
+            }
+            match series.weight {
+                0 => self.monitoring.remove_series(&series),
+                _ => drop(self.monitoring.series.put(series)),
+            }
+        }
+        remove_where(&mut self.monitoring.events, AT_ONCE, |event| is_outdated(event, now));
+        remove_where(&mut self.monitoring.usage, AT_ONCE, |usage| is_settled(usage, now));
+        Applied::Purged
+    }
+}
+
+fn is_outdated(event: &AlarmEvent, now: Timestamp) -> bool {
+    event.at.plus_days(limits::ALARM_EVENT_DAYS) <= now
+}
+
+fn is_settled(usage: &Usage, now: Timestamp) -> bool {
+    usage.month < Month::of(now).minus(limits::USAGE_MONTHS)
+}

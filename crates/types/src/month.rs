@@ -1,0 +1,99 @@
+//! Months of the calendar, in UTC.
+
+use std::fmt;
+
+use crate::Timestamp;
+
+const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
+const FIRST_YEAR: u32 = 1970;
+const LAST_YEAR: u32 = 9999;
+
+/// A month, by its distance from January 1970.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Month(pub u32);
+
+impl Month {
+    /// The month that a moment is in.
+    pub fn of(moment: Timestamp) -> Self {
+        // 400 years have 146,097 days, so the guess is one month off at most.
+        let guess = (moment.as_millis() / DAY_MS * 4_800 / 146_097).min(u64::from(LAST_YEAR - FIRST_YEAR) * 12);
+        let guess = Self(u32::try_from(guess).unwrap_or_default());
+        [guess.next(), guess].into_iter().find(|month| month.start() <= moment).unwrap_or(guess.minus(1))
+    }
+
+    /// Reads `2026-11`.
+    pub fn parse(text: &str) -> Option<Self> {
+        let (year, month) = text.split_once('-').filter(|(year, month)| year.len() == 4 && month.len() == 2)?;
+        let number = |text: &str| text.parse::<u32>().ok().filter(|_| !text.starts_with('+'));
+        let month = number(month).filter(|month| (1..=12).contains(month))?;
+        Some(Self(number(year)?.checked_sub(FIRST_YEAR)? * 12 + month - 1))
+    }
+
+    /// The first moment of the month.
+    pub fn start(self) -> Timestamp {
+        const DAYS_BEFORE: [u64; 12] = [0, 31, 59, 90, 120, 151, 181, 212, 243, 273, 304, 334];
+        let (year, month) = (u64::from(FIRST_YEAR + self.0 / 12), self.0 as usize % 12);
+        let leap_days_through = |year: u64| year / 4 - year / 100 + year / 400;
+        let leap_days = leap_days_through(if month < 2 { year - 1 } else { year }) - leap_days_through(1969);
+        let days = (year - u64::from(FIRST_YEAR)) * 365 + leap_days + DAYS_BEFORE[month];
+        Timestamp::from_millis(days.saturating_mul(DAY_MS))
+    }
+
+    /// The month after this one.
+    #[must_use]
+    pub const fn next(self) -> Self {
+        Self(self.0.saturating_add(1))
+    }
+
+    /// The month so many before this one.
+    #[must_use]
+    pub const fn minus(self, months: u32) -> Self {
+        Self(self.0.saturating_sub(months))
+    }
+
+    /// Milliseconds that the month has in common with a range of time.
+    pub fn overlap_ms(self, from: Timestamp, until: Timestamp) -> u64 {
+        until.min(self.next().start()).as_millis().saturating_sub(from.max(self.start()).as_millis())
+    }
+
+    /// Milliseconds of the month.
+    pub fn length_ms(self) -> u64 {
+        self.next().start().as_millis() - self.start().as_millis()
+    }
+}
+
+impl fmt::Display for Month {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}-{:02}", FIRST_YEAR + self.0 / 12, self.0 % 12 + 1)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn months_begin_where_the_calendar_has_them() {
+        let month = |text| Month::parse(text).unwrap();
+        assert_eq!(month("1970-01").start().as_millis(), 0);
+        assert_eq!(month("2026-12").start().as_millis(), 1_796_083_200_000);
+        let days = |text| month(text).length_ms() / DAY_MS;
+        assert_eq!(["2024-02", "2026-02", "2100-02", "2000-02", "2026-12"].map(days), [29, 28, 28, 29, 31]);
+        assert_eq!(month("2026-11").to_string(), "2026-11");
+    }
+
+    #[test]
+    fn the_first_and_the_last_moment_of_each_month_are_in_it() {
+        for month in (0..3_000).map(Month) {
+            assert_eq!(Month::of(month.start()), month);
+            assert_eq!(Month::of(Timestamp::from_millis(month.next().start().as_millis() - 1)), month);
+        }
+    }
+
+    #[test]
+    fn other_texts_are_no_months() {
+        for text in ["", "2026", "2026-1", "2026-13", "2026-00", "1969-12", "2026-+1", "2026-11-01"] {
+            assert_eq!(Month::parse(text), None, "{text}");
+        }
+    }
+}
