@@ -194,7 +194,8 @@ mod tests {
                 }
                 for prefix in service.target_prefixes() {
                     let target = format!("{prefix}.{name}");
-                    for media_type in [MEDIA_TYPE, "application/X-AMZ-JSON-1.1; charset=utf-8"] {
+                    let own = if service == CloudWatch { MEDIA_TYPE_10 } else { MEDIA_TYPE };
+                    for media_type in [own, &format!("{}; charset=utf-8", own.to_uppercase())] {
                         let headers = [("content-type", media_type), ("x-amz-target", target.as_str())];
                         assert_eq!(place(of("POST", "/", &headers)), expected, "{name}");
                         assert_eq!(place(of("POST", "https://localhost:7400/?a=b", &headers)), expected, "{name}");

@@ -273,6 +273,6 @@ mod tests {
         assert_eq!(ErrorCode::InvalidInput.number(), 47);
         assert_eq!(ErrorCode::InvalidAuthenticationCode.number(), 53);
         assert_eq!(ErrorCode::TrailNotFound.number(), 58);
-        assert_eq!(ErrorCode::from_number(59), None);
+        assert_eq!(ErrorCode::from_number(ErrorCode::ALL.iter().map(|code| code.number()).max().unwrap() + 1), None);
     }
 }

@@ -178,7 +178,7 @@ mod tests {
         assert!(PackKey::decode(&key).is_some());
         assert_eq!(PackKey::decode(&key[..key.len() - 1]), None);
         assert_eq!(PackKey::decode(&[&key[..], &[0]].concat()), None);
-        for (place, byte) in [(0, b'q'), (9, 0), (9, 99)] {
+        for (place, byte) in [(0, b'q'), (9, 0), (9, 255)] {
             let mut other = key;
             other[place] = byte;
             assert_eq!(PackKey::decode(&other), None);
