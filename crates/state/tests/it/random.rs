@@ -288,8 +288,13 @@ impl World {
             Step::Put { secret, token: number, value, stages } => {
                 let target = self.target(secret);
                 let value = self.value(value);
-                let command =
-                    PutSecretValue { target, token: token(&number.to_string()), value, stages: labels(stages) };
+                let command = PutSecretValue {
+                    target,
+                    token: token(&number.to_string()),
+                    value,
+                    stages: labels(stages),
+                    expected_current: None,
+                };
                 self.apply(self.envelope(Command::PutSecretValue(command)));
             }
             Step::Delete { secret, force } => {
@@ -305,6 +310,7 @@ impl World {
                     key_alias: None,
                     value: value.map(|value| self.value(value)),
                     rewrap: None,
+                    expected_current: None,
                 };
                 self.apply(self.envelope(Command::UpdateSecret(command)));
             }
