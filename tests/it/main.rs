@@ -16,7 +16,6 @@ mod canary;
 mod catch_up;
 mod certificates;
 mod command_line;
-mod console;
 mod contract;
 mod crash;
 mod disk_full;

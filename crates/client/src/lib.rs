@@ -59,7 +59,6 @@ mod certificates;
 mod client;
 mod cluster;
 mod connect;
-pub mod console;
 mod error;
 mod failover;
 mod fate;

@@ -18,7 +18,6 @@ use types::{ApiError, ErrorCode, Namespace, Principal, ProposalId, Region, Times
 use crate::authenticate::{Authenticator, Proved};
 use crate::authorize::{Action, Authorized, Decision, Target, authorize, rests_on_tags};
 use crate::caller::{Answer, Caller, Credential};
-use crate::console::{ConsolePlace, Hashing, Load};
 use crate::key_uses::KeyUses;
 use crate::monitoring::Monitor;
 use crate::reach::Reach;
@@ -69,10 +68,6 @@ pub(crate) struct Door<R> {
     pub(crate) backup_reach: OnceLock<Arc<Reach>>,
     /// The settings of monitoring, once the node does it.
     pub(crate) monitor: OnceLock<Monitor>,
-    /// The console of this node, if it has one.
-    pub(crate) console: OnceLock<ConsolePlace>,
-    pub(crate) hashing: Hashing,
-    pub(crate) load: Load,
     /// The turn to search a backup: a search reads as fast as it can.
     pub(crate) backup_searches: Arc<Semaphore>,
     /// Absent where nothing can be sealed, as in tests.
@@ -102,7 +97,6 @@ pub(crate) struct View<'a> {
     /// The audit trail, for searches and events.
     pub(crate) recording: &'a Recording,
     pub(crate) monitor: Option<&'a Monitor>,
-    pub(crate) console: Option<&'a ConsolePlace>,
     touches: &'a Arc<Touches>,
 }
 
@@ -450,9 +444,6 @@ impl<R: Replicated> Door<R> {
             watchers: Arc::default(),
             backup_reach: OnceLock::new(),
             monitor: OnceLock::new(),
-            console: OnceLock::new(),
-            hashing: Hashing::default(),
-            load: Load::default(),
             backup_searches: Arc::new(Semaphore::new(1)),
             custody: None,
         }
@@ -625,10 +616,7 @@ impl<R: Replicated> Door<R> {
         record.hasten().await;
         let (mut view, mut past_barrier) = match self.view(caller, self.replicated.local_state(), record) {
             // `apply` knows which policies look at tags, but for those that a session was begun with.
-            // Nor does it know of signing out.
-            Ok(view) if !view.session_rests_on_tags() && !matches!(caller.credential, Credential::Console(_)) => {
-                (view, false)
-            }
+            Ok(view) if !view.session_rests_on_tags() => (view, false),
             // Or the caller may be newer than this node's state.
             Ok(_) | Err(_) => (self.view_past_barrier(caller, record).await?, true),
         };
@@ -738,7 +726,7 @@ impl<R: Replicated> Door<R> {
     }
 
     /// Proposes what was planned on `view`, and says what it came to at which log index.
-    pub(crate) async fn propose(&self, view: &View<'_>, command: Command) -> Result<(Outcome, u64), ApiError> {
+    async fn propose(&self, view: &View<'_>, command: Command) -> Result<(Outcome, u64), ApiError> {
         let proposal = Proposal {
             id: ProposalId::new(view.published.applied_index, key_service::random()),
             principal: view.principal.clone(),
@@ -860,7 +848,6 @@ impl<R: Replicated> Door<R> {
             date_orders: &self.date_orders,
             recording: &self.recording,
             monitor: self.monitor.get(),
-            console: self.console.get(),
             touches: &self.touches,
             published,
         }
@@ -871,10 +858,7 @@ impl<R: Replicated> Door<R> {
             Credential::Signature(_) => {
                 ApiError::new(ErrorCode::InvalidSignature, "Credential should be scoped to a valid region.")
             }
-            Credential::Certificate(_)
-            | Credential::CertificateWithSession { .. }
-            | Credential::Console(_)
-            | Credential::Nothing => {
+            Credential::Certificate(_) | Credential::CertificateWithSession { .. } | Credential::Nothing => {
                 let regions: Vec<&str> = self.regions.iter().map(Region::as_str).collect();
                 ApiError::validation(format_args!(
                     "Value '{}' at 'region' failed to satisfy constraint: Member must satisfy enum value set: [{}]",

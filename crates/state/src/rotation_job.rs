@@ -381,14 +381,8 @@ impl State {
         let mut next = secret.clone();
         make_room(&mut next, self.time, self.quota(Quota::VersionsPerSecret))?;
         labels::place(&mut next.labels, StagingLabel::Pending, token);
-        let placeholder = Version {
-            part: next.draw_part(),
-            id: token.clone(),
-            created: self.time,
-            value: None,
-            sealed_under: None,
-            author: None,
-        };
+        let placeholder =
+            Version { part: next.draw_part(), id: token.clone(), created: self.time, value: None, sealed_under: None };
         next.versions.push(VersionEntry::new(Arc::new(placeholder), None));
         Ok(next)
     }
@@ -505,7 +499,6 @@ impl State {
     }
 
     fn put_job(&mut self, job: RotationJob) {
-        self.keep_rotation_before(&job);
         self.rotations.jobs.put(job);
     }
 
@@ -577,7 +570,6 @@ impl State {
     pub(crate) fn forget_rotation(&mut self, secret: SecretUid) {
         self.rotations.configured.remove(&secret);
         self.rotations.jobs.remove(&secret);
-        self.past_rotations.remove(&secret);
     }
 
     /// The index of secrets that rotate by themselves says what the secrets say.

@@ -44,10 +44,9 @@ const TABLE: &[(&str, &[&str])] = &[
     ),
     ("grpc", &["api", "audit", "service", "proto", "net"]),
     ("aws", &["api", "audit", "service", "proto", "net"]),
-    ("difference", &[]),
-    ("console", &["api", "service", "net", "difference"]),
+    ("console", &["api", "service", "proto", "net"]),
     ("client", &["proto"]),
-    ("cli", &["policy", "state", "key-service", "audit", "proto", "net", "storage", "client", "backups", "difference"]),
+    ("cli", &["policy", "state", "key-service", "audit", "proto", "net", "storage", "client", "backups"]),
 ];
 
 /// The composition root, and what is for tests and developers.

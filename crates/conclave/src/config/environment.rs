@@ -7,9 +7,9 @@ use cli::failure::Usage;
 use toml::{Table, Value};
 
 const ENV_PREFIX: &str = "CONCLAVE_";
-const SECTIONS: [&str; 18] = [
+const SECTIONS: [&str; 17] = [
     "node", "cluster", "client", "peer", "keys", "tls", "raft", "storage", "audit", "limits", "reads", "rotation",
-    "oidc", "metrics", "console", "notify", "usage", "log",
+    "oidc", "metrics", "notify", "usage", "log",
 ];
 
 /// The variables that are text. Others are refused where they would replace a value.

@@ -4,9 +4,8 @@
 //! A question is answered from the state at hand, as if another principal had made the request. The caller needs the
 //! permission to simulate, and the permission to read the policy of the object, since an answer quotes both.
 
-use policy::{Context, Explanation, Layer, Layers, Named, Outcome, Policy, ResourceLayer, Rule, Subject, SubjectKind};
-use state::BuiltInPolicy;
-use types::{AccountId, ApiError, ErrorCode};
+use policy::{Explanation, Layer, Layers, Outcome};
+use types::{ApiError, ErrorCode};
 
 use super::{
     Action, Granted, Object, accounts, conditions, is_granted, is_unlimited, layers, named, resource_layer, subject,
@@ -54,32 +53,6 @@ pub(crate) fn explain(
         return Ok(told(&by_policies, action));
     }
     Ok(told(&explain(&Layers { granted: true, ..layers }), action))
-}
-
-/// Explains what a secret's policy says of a principal of another account, as if that account allowed it everything.
-pub(crate) fn explain_for_stranger(
-    view: &View<'_>,
-    action: Action,
-    (object, policy): (&Object<'_>, &Policy),
-    (account, arn): (AccountId, &str),
-) -> ExplainDecisionOutput {
-    let kind = if arn.ends_with(":root") { SubjectKind::Root } else { SubjectKind::User { id: None } };
-    let mut context = Context::new();
-    conditions::add(&mut context, |keys| keys.of_moment(view.now));
-    let everything = [Named { name: "own policies", policy: BuiltInPolicy::AdministratorAccess.policy() }];
-    let policy = Some(Named { name: super::RESOURCE_POLICY, policy });
-    let resource = Some(ResourceLayer { owner: view.namespace.account, rule: Rule::Ordinary, policy });
-    let layers = Layers { identity: &everything, resource, ..Layers::default() };
-    told(
-        &policy::explain(
-            &Subject { account: Some(account), arn, kind },
-            action.name(),
-            object.arn(),
-            &context,
-            &layers,
-        ),
-        action,
-    )
 }
 
 /// An answer on which no policy had a say.

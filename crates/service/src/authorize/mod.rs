@@ -38,7 +38,7 @@ use types::{AccountId, ApiError, ErrorCode, Principal, Steps, Tag, limits};
 
 pub use action::Action;
 pub(crate) use conditions::Conditions;
-pub(crate) use explain::{explain, explain_for_stranger};
+pub(crate) use explain::explain;
 pub(crate) use keys::{NewKey, Source};
 pub(crate) use object::{KeyObject, Object, SecretObject};
 pub(crate) use secrets::{CurrentValue, on_their_secret};

@@ -187,7 +187,6 @@ impl Node {
             token: token(version),
             value: sealed(value, ValueKind::String, self.seal()),
             stages: labels(stages),
-            expected_current: None,
         }
     }
 
@@ -215,7 +214,6 @@ impl Node {
             key_alias: None,
             value: value.map(|value| sealed(value, ValueKind::String, self.seal())),
             rewrap: None,
-            expected_current: None,
         }
     }
 

@@ -288,13 +288,8 @@ impl World {
             Step::Put { secret, token: number, value, stages } => {
                 let target = self.target(secret);
                 let value = self.value(value);
-                let command = PutSecretValue {
-                    target,
-                    token: token(&number.to_string()),
-                    value,
-                    stages: labels(stages),
-                    expected_current: None,
-                };
+                let command =
+                    PutSecretValue { target, token: token(&number.to_string()), value, stages: labels(stages) };
                 self.apply(self.envelope(Command::PutSecretValue(command)));
             }
             Step::Delete { secret, force } => {
@@ -310,7 +305,6 @@ impl World {
                     key_alias: None,
                     value: value.map(|value| self.value(value)),
                     rewrap: None,
-                    expected_current: None,
                 };
                 self.apply(self.envelope(Command::UpdateSecret(command)));
             }

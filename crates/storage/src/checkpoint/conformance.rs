@@ -206,7 +206,6 @@ impl History {
             token: self.token(),
             value: self.value(bytes),
             stages: vec![StagingLabel::Current],
-            expected_current: None,
         })
     }
 

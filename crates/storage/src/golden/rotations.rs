@@ -64,8 +64,9 @@ fn rotator(tls_mode: Option<TlsMode>) -> Record {
     }))
 }
 
-pub(super) fn under_way() -> RotationJob {
-    RotationJob {
+pub(super) fn records() -> Vec<(&'static str, RecordKey, Record)> {
+    let key = |kind, id| RecordKey { kind, id, part: 0 };
+    let under_way = RotationJob {
         secret: SecretUid(9),
         token: version_id('d'),
         request: None,
@@ -83,12 +84,7 @@ pub(super) fn under_way() -> RotationJob {
             reason: "the database does not answer".into(),
         }),
         ended: None,
-    }
-}
-
-pub(super) fn records() -> Vec<(&'static str, RecordKey, Record)> {
-    let key = |kind, id| RecordKey { kind, id, part: 0 };
-    let under_way = under_way();
+    };
     let ended = RotationJob { ended: Some((at(6), RotationResult::Failed)), ..under_way.clone() };
     vec![
         ("rotator", key(RecordKind::Rotator, 30), rotator(None)),
