@@ -72,12 +72,15 @@ pub(super) async fn run(door: Weak<Door<Replica>>, receivers: Arc<Receivers>) {
     }
 }
 
+/// The message that a subscription gets next.
+type Due<'a> = (u32, Delivery, &'a Arc<Topic>, &'a Subscription, &'a Arc<Notice>);
+
 impl Post {
     /// Sends the next message of each subscription that is free.
     fn begin(&mut self, state: &State, now: Timestamp, receivers: &Arc<Receivers>) {
         self.busy.retain(|_, until| until.is_none_or(|until| until > Instant::now()));
         let (were_done, mut failed) = (std::mem::take(&mut self.done), std::mem::take(&mut self.failures));
-        let mut next: BTreeMap<&str, (u32, Delivery, &Arc<Topic>, &Subscription, &Arc<Notice>)> = BTreeMap::new();
+        let mut next: BTreeMap<&str, Due<'_>> = BTreeMap::new();
         for notice in state.monitoring().notices() {
             let topic =
                 state.monitoring().topic(&notice.home, &notice.topic).filter(|_| state.is_open(notice.home.account));

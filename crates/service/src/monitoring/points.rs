@@ -155,5 +155,5 @@ fn plan(request: &NewPoints, view: &View<'_>) -> Result<Option<Command>, ApiErro
         }
         data.push(Datum { point: Point { at, ..datum.point.clone() }, ..datum.clone() });
     }
-    Ok((!data.is_empty()).then(|| Command::PutPoints(PutPoints { account: view.namespace.account, data })))
+    Ok((!data.is_empty()).then_some(Command::PutPoints(PutPoints { account: view.namespace.account, data })))
 }

@@ -382,7 +382,7 @@ answers! {
         "Minimum": point.of(Statistic::Minimum),
         "Maximum": point.of(Statistic::Maximum),
         "Unit": point.unit,
-        "ExtendedStatistics": (!point.percentiles.is_empty()).then(|| api::Value::Map(&point.percentiles)),
+        "ExtendedStatistics": (!point.percentiles.is_empty()).then_some(api::Value::Map(&point.percentiles)),
     }
     Metrics: |page| {
         "Metrics": page.metrics,

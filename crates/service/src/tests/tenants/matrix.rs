@@ -128,7 +128,7 @@ macro_rules! matrix {
     (@ ($output:expr)) => { format!("{:?}", $output) };
     // A new object has ids of its own.
     (@ ($output:expr) made) => {{
-        drop($output);
+        let _made = $output;
         "made".to_owned()
     }};
 }
