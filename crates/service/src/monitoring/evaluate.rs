@@ -1,6 +1,6 @@
 //! The leader's loop that evaluates alarms.
 //!
-//! It remembers nothing that a new leader needs. An evaluation proposes only a change, and the change names the version
+//! The loop keeps nothing a new leader needs. An evaluation proposes only a change, and the change names the version
 //! of the alarm that it was decided on.
 
 use std::sync::{Arc, Weak};

@@ -68,7 +68,7 @@ pub struct MonitoringSettings {
     pub notify: NotifySettings,
     /// The prices in reports of usage.
     pub prices: Prices,
-    /// True if this node leaves its requests out of metrics and usage for now. They are counted when it is false again.
+    /// True if this node puts off counting its requests in metrics and usage. They are counted when it is false again.
     pub skips_counting: bool,
     /// Ports of this node that are not in its membership.
     pub ports: Vec<u16>,
