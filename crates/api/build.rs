@@ -27,6 +27,8 @@ const MODULES: &[(&str, &str)] = &[
     ("monitoring", "conclave/monitoring/v1/monitoring.proto"),
     ("topics", "conclave/topics/v1/topics.proto"),
     ("logs", "conclave/logs/v1/logs.proto"),
+    ("login_profiles", "conclave/identity/v1/login_profiles.proto"),
+    ("console", "conclave/console/v1/console.proto"),
 ];
 /// Members that only AWS has.
 const ONLY_AWS: &str = "only_aws.proto";
@@ -36,6 +38,7 @@ const AWS_SERVICES: &[(&str, &str)] = &[
     ("conclave.secrets.v1.Secrets", "secretsmanager"),
     ("conclave.keys.v1.Keys", "kms"),
     ("conclave.identity.v1.Identity", "iam"),
+    ("conclave.identity.v1.LoginProfiles", "iam"),
     ("conclave.identity.v1.MfaDevices", "iam"),
     ("conclave.identity.v1.OidcProviders", "iam"),
     ("conclave.identity.v1.Sessions", "sts"),
@@ -81,7 +84,10 @@ const LOGS: &str = "conclave.logs.v1";
 const SECRET: &[&str] = &[
     "authentication_code1",
     "authentication_code2",
+    "new_password",
+    "old_password",
     "passphrase",
+    "password",
     "plaintext",
     "private_key",
     "rotation_token",

@@ -23,6 +23,8 @@ const FILES: &[&str] = &[
     "conclave/monitoring/v1/monitoring.proto",
     "conclave/topics/v1/topics.proto",
     "conclave/logs/v1/logs.proto",
+    "conclave/identity/v1/login_profiles.proto",
+    "conclave/console/v1/console.proto",
     "conclave/raft/v1/raft.proto",
 ];
 
@@ -47,6 +49,10 @@ const SECRET: &[(&str, &[&str])] = &[
     ("conclave.identity.v1.AssumeRoleWithWebIdentityRequest", &["web_identity_token"]),
     ("conclave.identity.v1.UpdateOidcProviderTokenReviewRequest", &["server_credential"]),
     ("conclave.identity.v1.CreateVirtualMfaDeviceResponse", &["base32_string_seed", "qr_code_png"]),
+    ("conclave.identity.v1.CreateLoginProfileRequest", &["password"]),
+    ("conclave.identity.v1.UpdateLoginProfileRequest", &["password"]),
+    ("conclave.identity.v1.ChangePasswordRequest", &["old_password", "new_password"]),
+    ("conclave.console.v1.CreateConsoleLinkResponse", &["token"]),
     ("conclave.identity.v1.EnableMfaDeviceRequest", &[]),
     ("conclave.identity.v1.ResyncMfaDeviceRequest", &[]),
     ("conclave.cluster.v1.SetAuthorityRequest", &["private_key"]),

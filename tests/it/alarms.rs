@@ -105,6 +105,12 @@ fn clients_of_aws_drive_metrics_alarms_topics_and_logs() {
     assert_eq!(names.as_array().unwrap().len(), 3);
     let javascript = cluster.javascript(&[&script("javascript/describe_alarms.cjs")]).unwrap();
     assert_eq!(javascript.run().unwrap().json().unwrap(), names);
+    let rust = cluster.program(cluster.provision().beside_binary("examples/describe_alarms").unwrap());
+    assert_eq!(rust.run().unwrap().json().unwrap(), names);
+    let cli_2 = cluster.program(cluster.provision().aws_cli().unwrap());
+    let cli_2 =
+        cli_2.args(["cloudwatch", "describe-alarms", "--page-size", "2", "--query", "MetricAlarms[].AlarmName"]);
+    assert_eq!(cli_2.run().unwrap().json().unwrap(), names);
     assert_eq!(
         shell(&cluster, "aws cloudwatch describe-alarms --query 'MetricAlarms[].AlarmName'").json().unwrap(),
         names

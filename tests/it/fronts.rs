@@ -113,6 +113,7 @@ async fn over_grpc(client: &mut SecretsClient<Channel>, operation: &str, body: &
                 kms_key_id: text(body, "KmsKeyId"),
                 secret_string: text(body, "SecretString"),
                 secret_binary: blob(body),
+                expected_current_version_id: None,
             };
             let answer = client.update_secret(request).await?.into_inner();
             written(answer.arn, answer.name, answer.version_id)
@@ -307,6 +308,7 @@ fn put(body: &Value) -> pb::PutSecretValueRequest {
         secret_binary: blob(body),
         version_stages: body.get("VersionStages").map(|stages| pb::Stages { stages: texts(stages) }),
         rotation_token: text(body, "RotationToken"),
+        expected_current_version_id: None,
     }
 }
 

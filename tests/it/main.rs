@@ -16,6 +16,7 @@ mod canary;
 mod catch_up;
 mod certificates;
 mod command_line;
+mod console;
 mod contract;
 mod crash;
 mod disk_full;

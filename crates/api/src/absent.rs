@@ -64,8 +64,6 @@ const NO_SSH_KEY: NoneThere = no("SSHPublicKeyId", "The Public Key with id {} ca
 const NO_SIGNING_CERTIFICATE: NoneThere = no("CertificateId", "The Certificate with id {} cannot be found.");
 const NO_CREDENTIAL: NoneThere = no("ServiceSpecificCredentialId", "No such credential {} exists");
 const NO_JOB: NoneThere = no("JobId", "The job with id {} cannot be found.");
-const NO_LOGIN: NoneThere =
-    NoneThere::NoSuchEntity { member: None, text: "Login Profile for User {} cannot be found." };
 const NO_PASSWORD_POLICY: NoneThere =
     NoneThere::NoSuchEntity { member: None, text: "The Password Policy with domain name {} cannot be found." };
 
@@ -88,10 +86,6 @@ pub static ABSENT: &[Operation] = &[
     on("iam:ListInstanceProfileTags", PROFILE, NO_PROFILE),
     on("iam:TagInstanceProfile", PROFILE, NO_PROFILE),
     on("iam:UntagInstanceProfile", PROFILE, NO_PROFILE),
-    on("iam:GetLoginProfile", User, NO_LOGIN),
-    on("iam:UpdateLoginProfile", User, NO_LOGIN),
-    on("iam:DeleteLoginProfile", User, NO_LOGIN),
-    on("iam:ChangePassword", User, NO_LOGIN),
     on("iam:ListSSHPublicKeys", User, pages("SSHPublicKeys")),
     on("iam:GetSSHPublicKey", User, NO_SSH_KEY),
     on("iam:UpdateSSHPublicKey", User, NO_SSH_KEY),

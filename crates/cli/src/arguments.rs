@@ -127,6 +127,19 @@ pub(crate) enum Command {
         #[command(flatten)]
         connection: ConnectionOptions,
     },
+    /// Opens the web console in a browser, signed in as the sender of the commands.
+    ///
+    /// The link is good once, for 60 seconds.
+    Console {
+        /// Prints the link and opens no browser.
+        #[arg(long)]
+        print: bool,
+        /// Prints the SHA-256 of the console's certificate, to compare with what the browser shows.
+        #[arg(long, conflicts_with = "print")]
+        fingerprint: bool,
+        #[command(flatten)]
+        connection: Connection,
+    },
     /// Tells who the commands are sent by, and to which cluster and region.
     Whoami {
         #[command(flatten)]
@@ -527,7 +540,7 @@ pub(crate) enum SecretCommand {
         /// Only secrets with this tag; may be given several times.
         #[arg(long = "tag", value_name = "KEY[=VALUE]")]
         tags: Vec<String>,
-        /// Only secrets with these words in their name, description or tags.
+        /// Only secrets whose name, description or tags have words that begin like these.
         #[arg(long, value_name = "WORDS")]
         search: Option<String>,
         /// Shows when each secret was changed, and its description.
@@ -615,6 +628,42 @@ pub(crate) enum SecretCommand {
         include_deprecated: bool,
         #[command(flatten)]
         freshness: FreshnessArgs,
+        #[command(flatten)]
+        connection: Connection,
+    },
+    /// Lists the versions of a secret by their numbers, with their authors.
+    History {
+        /// Name or ARN.
+        secret_id: String,
+        #[command(flatten)]
+        connection: Connection,
+    },
+    /// Shows the keys or lines in which two versions, or two secrets, differ.
+    Diff {
+        /// Name or ARN.
+        secret_id: String,
+        /// Two numbers of versions, or another secret [default: the previous version and the current one].
+        #[arg(value_name = "FROM TO | OTHER", num_args = 0..=2)]
+        others: Vec<String>,
+        /// Shows the values too.
+        #[arg(long)]
+        reveal: bool,
+        /// Ends with status 3 if there is a difference.
+        #[arg(long)]
+        exit_code: bool,
+        #[command(flatten)]
+        connection: Connection,
+    },
+    /// Makes an earlier version the current one.
+    Rollback {
+        /// Name or ARN.
+        secret_id: String,
+        /// The number of the version, as `secret history` shows it.
+        #[arg(long, value_name = "N")]
+        to: u64,
+        /// Does it for a secret that is rotated too; its database keeps the password that it has.
+        #[arg(long)]
+        label_only: bool,
         #[command(flatten)]
         connection: Connection,
     },
@@ -772,6 +821,9 @@ impl SecretCommand {
             | Self::Delete { secret_id, connection, .. }
             | Self::Update { secret_id, connection, .. }
             | Self::Versions { secret_id, connection, .. }
+            | Self::History { secret_id, connection }
+            | Self::Diff { secret_id, connection, .. }
+            | Self::Rollback { secret_id, connection, .. }
             | Self::Access { secret_id, connection, .. }
             | Self::Stage { secret_id, connection, .. }
             | Self::Restore { secret_id, connection }

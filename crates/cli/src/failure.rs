@@ -4,6 +4,7 @@
 //! |---|---|
 //! | 1 | refused or failed |
 //! | 2 | the command line or the configuration is wrong; nothing was tried |
+//! | 3 | `secret diff --exit-code` has found a difference |
 //! | 4 | the secret, key or other thing does not exist |
 //! | 5 | the node is sealed |
 
@@ -110,6 +111,11 @@ fn hint(text: &str) -> Option<&'static str> {
     HINTS.iter().find(|(said, _)| text.contains(said)).map(|(_, hint)| *hint)
 }
 
+/// Two values differ. It ends the command with a status, and is not told.
+#[derive(Debug, thiserror::Error)]
+#[error("the values differ")]
+pub(crate) struct Different;
+
 /// An error as it is told.
 struct Told {
     text: String,
@@ -173,6 +179,9 @@ impl Told {
 pub(crate) fn report(error: &anyhow::Error, output: Output) -> ExitCode {
     if is_closed_output(error) {
         return ExitCode::SUCCESS;
+    }
+    if error.is::<Different>() {
+        return ExitCode::from(3);
     }
     let told = Told::of(error);
     let text = match (output, &told.hint) {

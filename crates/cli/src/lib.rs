@@ -79,6 +79,9 @@ pub fn run(binary: &Binary) -> ExitCode {
         Command::Sts(command) => commands::iam::sessions::run(*command, output),
         Command::Login(args) => commands::login::login(*args, output),
         Command::Logout { connection } => commands::login::logout(connection, output),
+        Command::Console { print, fingerprint, connection } => {
+            commands::console::run(&connection, print, fingerprint, output)
+        }
         Command::Whoami { connection } => commands::login::whoami(&connection, output),
         Command::Completions { shell } => commands::completions::run(shell),
         Command::Pkcs11Helper => return key_service::pkcs11::helper_main(),

@@ -59,6 +59,7 @@ mod certificates;
 mod client;
 mod cluster;
 mod connect;
+pub mod console;
 mod error;
 mod failover;
 mod fate;

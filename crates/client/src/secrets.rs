@@ -182,6 +182,12 @@ impl PutSecretValue {
         self.message.client_request_token = token.into();
         self
     }
+
+    /// The version that must be AWSCURRENT. If another one is, the answer is PreconditionNotMet and nothing changes.
+    pub fn expected_current_version_id(mut self, version_id: impl Into<String>) -> Self {
+        self.message.expected_current_version_id = Some(version_id.into());
+        self
+    }
 }
 
 /// A version of a secret.
@@ -363,6 +369,12 @@ impl UpdateSecret {
     const fn repeat(&self) -> Repeat {
         let has_value = self.message.secret_string.is_some() || self.message.secret_binary.is_some();
         if has_value { Repeat::Harmless } else { Repeat::Never }
+    }
+
+    /// The version that must be AWSCURRENT. If another one is, the answer is PreconditionNotMet and nothing changes.
+    pub fn expected_current_version_id(mut self, version_id: impl Into<String>) -> Self {
+        self.message.expected_current_version_id = Some(version_id.into());
+        self
     }
 }
 

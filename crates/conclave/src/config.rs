@@ -1,5 +1,6 @@
 //! The configuration of a node: TOML, read once, into values that cannot be wrong afterwards.
 
+mod console;
 mod environment;
 mod monitoring;
 
@@ -83,6 +84,7 @@ pub(crate) struct Config {
     pub(crate) oidc: Oidc,
     #[serde(default)]
     pub(crate) metrics: Metrics,
+    pub(crate) console: Option<console::Console>,
     #[serde(default)]
     pub(crate) notify: monitoring::Notify,
     #[serde(default)]
@@ -655,6 +657,7 @@ impl Config {
         config.oidc.key_sources()?;
         config.notify.check()?;
         config.usage.prices()?;
+        config.console.iter().try_for_each(console::Console::check)?;
         anyhow::ensure!(config.node.worker_threads > 0, "[node] worker_threads: at least 1");
         Ok(config)
     }

@@ -11,6 +11,7 @@
 
 mod bootstrap;
 mod certificates;
+mod console_port;
 mod custody;
 mod damage;
 mod expelled;
@@ -75,6 +76,7 @@ use types::{ApiError, ErrorCode, Timestamp};
 use crate::config::{Config, LogFormat};
 use crate::harden;
 
+use self::console_port::ConsolePort;
 use self::custody::Custody;
 use self::expelled::refused;
 use self::metrics::{Counts, Metrics, OwnPort, Sources};
@@ -193,7 +195,8 @@ fn check(config: Config, levels: Levels, mut doubts: Vec<String>, output: Output
     let _entered = runtime.enter();
     let ports = [(CLIENT_PORT, config.client.listen), (PEER_PORT, config.peer.listen)];
     let metrics = config.metrics.listen.map(|address| (METRICS_PORT, address));
-    for (name, address) in ports.into_iter().chain(metrics) {
+    let console = config.console.as_ref().map(|console| (console_port::NAME, console.listen));
+    for (name, address) in ports.into_iter().chain(metrics).chain(console) {
         doubts.extend(in_use(name, address)?);
     }
     let node = config.node.id;
@@ -240,6 +243,7 @@ struct Opened {
     client_port: Port,
     peer_port: Port,
     metrics_port: OwnPort,
+    console: Option<ConsolePort>,
     tls: Tls,
     keeper: Arc<Mutex<Keeper>>,
     barrier: Arc<Barrier>,
@@ -256,6 +260,7 @@ async fn open(config: &Arc<Config>, args: &ServerArgs, signals: &Signals) -> any
     tokio::spawn(keeper.certificates().clone().watch());
     let (tls, keeper) = (keeper.tls().clone(), keeper.work()?);
     let metrics_port = OwnPort::begin(config.metrics.listen, &tls.client)?;
+    let console = ConsolePort::begin(config, &tls)?;
     let attempt = tokio::select! {
         attempt = sealed::first_attempt(config) => attempt?,
         () = signals.come() => return Ok(None),
@@ -300,13 +305,25 @@ async fn open(config: &Arc<Config>, args: &ServerArgs, signals: &Signals) -> any
         () = signals.come() => return Ok(None),
     };
     let replica = replica.map_err(|error| damage::not_started(error, &config.node.data_dir, &config.keys.keyring))?;
-    Ok(Some(Opened { client_port, peer_port, metrics_port, tls, keeper, barrier, term_count, custody, replica }))
+    Ok(Some(Opened {
+        client_port,
+        peer_port,
+        metrics_port,
+        console,
+        tls,
+        keeper,
+        barrier,
+        term_count,
+        custody,
+        replica,
+    }))
 }
 
 async fn serve(config: Arc<Config>, args: &ServerArgs) -> anyhow::Result<End> {
     let signals = Signals::listen()?;
     let Some(opened) = Box::pin(open(&config, args, &signals)).await? else { return Ok(End::AtItsStart) };
-    let Opened { client_port, peer_port, metrics_port, tls, keeper, barrier, term_count, custody, replica } = opened;
+    let Opened { client_port, peer_port, metrics_port, console, tls, keeper, barrier, term_count, custody, replica } =
+        opened;
     let certificates = keeper.lock().await.unseal(&replica, SystemTime::now());
     tokio::spawn(renewal::heed(keeper, replica.access_changes()));
     let (counts, clock) = (Arc::new(Counts::begin()?), Arc::new(SystemClock));
@@ -334,7 +351,9 @@ async fn serve(config: Arc<Config>, args: &ServerArgs) -> anyhow::Result<End> {
     trail.heed(service.requests_under_way());
     custody.tell_transfers(service.record_of_terms());
 
-    let other_ports: Vec<u16> = config.metrics.listen.iter().map(SocketAddr::port).collect();
+    let other_addresses =
+        config.metrics.listen.into_iter().chain(config.console.as_ref().map(|console| console.listen));
+    let other_ports: Vec<u16> = other_addresses.map(|address| address.port()).collect();
     service.fetch_keys_from(config.oidc.key_sources()?, other_ports.clone());
     service.keep_backups(other_ports.clone());
     service.rotate(config.rotation.settings(other_ports.clone())?);
@@ -360,6 +379,10 @@ async fn serve(config: Arc<Config>, args: &ServerArgs) -> anyhow::Result<End> {
         clients: OnceLock::new(),
     });
     metrics_port.show(&metrics);
+    tokio::spawn(metrics::load::note(metrics.clone()));
+    if let Some(console) = console {
+        console.open(&service);
+    }
     let unjoined = Arc::new(Unjoined::new(&config, &replica));
 
     let [stopping, stop_clients, stop_peers] = std::array::from_fn(|_| CancellationToken::new());

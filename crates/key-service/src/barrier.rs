@@ -78,6 +78,8 @@ pub enum SealedKind {
     AuthorityKey = 45,
     /// The proof that the clear part of a backup belongs to the sealed one.
     BackupProof = 60,
+    /// The cookie of a session of the console, or a link that begins one.
+    ConsoleTicket = 70,
 }
 
 /// The reason why a sealed record did not open.
@@ -481,7 +483,7 @@ mod tests {
     use super::*;
     use crate::golden::{self, Golden};
 
-    const KINDS: [SealedKind; 21] = [
+    const KINDS: [SealedKind; 22] = [
         SealedKind::LogPayload,
         SealedKind::StateRecord,
         SealedKind::SnapshotChunk,
@@ -503,6 +505,7 @@ mod tests {
         SealedKind::ReviewCredential,
         SealedKind::AuthorityKey,
         SealedKind::BackupProof,
+        SealedKind::ConsoleTicket,
     ];
 
     fn barrier() -> Barrier {
@@ -524,7 +527,7 @@ mod tests {
 
     #[test]
     fn numbers_of_kinds_are_stable() {
-        let numbers = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 23, 24, 25, 30, 31, 32, 33, 34, 40, 45, 60];
+        let numbers = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 23, 24, 25, 30, 31, 32, 33, 34, 40, 45, 60, 70];
         assert_eq!(KINDS.map(|kind| kind as u8), numbers);
     }
 

@@ -37,6 +37,7 @@ mod material;
 pub mod memory;
 mod own_terms;
 mod passphrase;
+pub mod password;
 pub mod pkcs11;
 mod provider;
 mod random;

@@ -7,6 +7,8 @@
 //! | server certificate | node CA, exactly the node that was dialled; host names are not looked at | by host name |
 //! | resumption | none: each connection is verified | as long as the client's certificate is good, on the node that made the session |
 //! | ALPN | `h2` | `h2`, `http/1.1` |
+//!
+//! The port of the console is a client port that asks for no certificate: a browser would ask its user to choose one.
 
 use std::fmt;
 use std::sync::{Arc, LazyLock};
@@ -85,10 +87,13 @@ pub struct ServerTls {
 enum Side {
     Peer(ClusterId, Current<Peering>),
     Client(Current<ClientPort>),
+    /// The certificate of a client port, and no authorities.
+    Browser(Current<ClientPort>),
 }
 
 /// The certificate of a client port, and the authorities of its clients.
 struct ClientPort {
+    certified: Arc<CertifiedKey>,
     own: Arc<SingleCertAndKey>,
     chain: Arc<dyn ClientCertVerifier>,
     /// The sessions that may be resumed, of all connections.
@@ -104,6 +109,21 @@ impl ServerTls {
 
     pub(crate) fn of_peers(cluster: ClusterId, current: Current<Peering>) -> Result<Self, TlsError> {
         Self::new(&[&version::TLS13], Side::Peer(cluster, current))
+    }
+
+    /// A port for browsers, with the certificate that this client port has now and later.
+    #[must_use]
+    pub fn for_browsers(&self) -> Self {
+        match &self.side {
+            Side::Client(current) => Self { builder: self.builder.clone(), side: Side::Browser(current.clone()) },
+            _ => self.clone(),
+        }
+    }
+
+    /// The certificate that a client port has now, in DER.
+    pub fn certificate(&self) -> Option<Vec<u8>> {
+        let (Side::Client(current) | Side::Browser(current)) = &self.side else { return None };
+        current.get().certified.cert.first().map(|leaf| leaf.to_vec())
     }
 
     /// Has new connections to a client port find the certificate and the authorities of another configuration. Sessions
@@ -137,6 +157,12 @@ impl ServerTls {
                 config.alpn_protocols = vec![H2.to_vec(), HTTP_1_1.to_vec()];
                 config
             }
+            Side::Browser(current) => {
+                let mut config =
+                    self.builder.clone().with_no_client_auth().with_cert_resolver(current.get().own.clone());
+                config.alpn_protocols = vec![H2.to_vec(), HTTP_1_1.to_vec()];
+                config
+            }
         };
         Arc::new(config)
     }
@@ -149,14 +175,14 @@ impl ServerTls {
     pub(crate) fn trust(&self) -> ClientTrust {
         ClientTrust(match &self.side {
             Side::Client(current) => Some(current.changes()),
-            Side::Peer(..) => None,
+            Side::Peer(..) | Side::Browser(_) => None,
         })
     }
 
     pub(crate) fn port(&self) -> Port {
         match &self.side {
             Side::Peer(cluster, _) => Port::Peer(*cluster),
-            Side::Client(_) => Port::Client,
+            Side::Client(_) | Side::Browser(_) => Port::Client,
         }
     }
 }
@@ -221,9 +247,10 @@ pub fn client_port_server_config(
     certificate: &str,
     key: &PrivateKeyPem,
 ) -> Result<ServerTls, TlsError> {
-    let own = Arc::new(SingleCertAndKey::from(certified_key(certificate, key)?));
+    let certified = Arc::new(certified_key(certificate, key)?);
+    let own = Arc::new(SingleCertAndKey::from(certified.clone()));
     let chain = client_verifier(client_ca, "client CA", Presence::Optional)?;
-    let port = ClientPort { own, chain, sessions: ServerSessionMemoryCache::new(SESSIONS) };
+    let port = ClientPort { certified, own, chain, sessions: ServerSessionMemoryCache::new(SESSIONS) };
     ServerTls::new(&[&version::TLS13, &version::TLS12], Side::Client(Current::new(port)))
 }
 

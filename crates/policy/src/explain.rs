@@ -166,7 +166,7 @@ fn failed_conditions(
 /// The most values that a sentence repeats.
 const SHOWN_VALUES: usize = 5;
 
-fn listed<'v>(values: impl ExactSizeIterator<Item = &'v str>) -> String {
+pub(crate) fn listed<'v>(values: impl ExactSizeIterator<Item = &'v str>) -> String {
     let more = values.len().saturating_sub(SHOWN_VALUES);
     let shown: Vec<String> = values.take(SHOWN_VALUES).map(|value| format!("{value:?}")).collect();
     let end = if more > 0 { format!(" or one of {more} more") } else { String::new() };

@@ -12,6 +12,7 @@
 #![warn(missing_docs, clippy::float_arithmetic, clippy::iter_over_hash_type)]
 #![cfg_attr(not(test), warn(clippy::indexing_slicing))]
 
+mod access;
 mod arn;
 mod compiled;
 mod condition;
@@ -31,6 +32,7 @@ mod subject;
 mod template;
 mod value;
 
+pub use access::{Access, access};
 pub use condition::{Condition, Family, Operator, Order, Quantifier};
 pub use context::Context;
 pub use decision::{Cause, Decision, Layer, Outcome};

@@ -46,6 +46,7 @@ packages! {
     rotator: "conclave.rotator.v1";
     rotations: "conclave.rotations.v1";
     audit: "conclave.audit.v1";
+    console: "conclave.console.v1";
     monitoring: "conclave.monitoring.v1";
     topics: "conclave.topics.v1";
     logs: "conclave.logs.v1";

@@ -15,7 +15,7 @@ pub mod sessions;
 mod watch;
 
 pub use ::api::secrets::*;
-pub use ::api::{accounts, audit, backups, cluster, logs, monitoring, topics};
+pub use ::api::{accounts, audit, backups, cluster, console, login_profiles, logs, monitoring, topics};
 pub use replication::{ReplicationOutput, ReplicationStatusDescription, StopReplicationToReplicaOutput};
 pub use resource_policies::{
     DEFAULT_POLICY_NAME, GetResourcePolicyOutput, ListResourcePoliciesOutput, PolicyFinding, ResourcePolicyOutput,

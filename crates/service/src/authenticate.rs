@@ -11,12 +11,12 @@ use key_service::{Barrier, SealedKind};
 use net::Lately;
 use state::{AccessKey, Binding, CertificateName, State};
 use types::shell::quoted;
-use types::{AccessKeyId, ApiError, ErrorCode, Principal, Timestamp, limits};
+use types::{AccessKeyId, ApiError, ErrorCode, Plaintext, Principal, Timestamp, limits};
 use zeroize::Zeroizing;
 
 use crate::caller::{Caller, Credential, SignatureCheck};
 use crate::opened::Opened;
-use crate::sessions::{Session, Sessions};
+use crate::sessions::{Purpose, Session, Sessions};
 
 const NOT_STARTED: &str = "The cluster is being started. Try again in a moment.";
 
@@ -67,18 +67,21 @@ impl Authenticator {
                 Some(token) => self.sessions.open(token, state).is_some(),
                 None => state.access_key(check.access_key_id()).is_some(),
             },
+            Credential::Console(cookie) => self.cookie(cookie, state).is_some(),
             Credential::Nothing => false,
         }
     }
 
     /// The principal and the session that a token names. Nothing is proved by that.
     pub(crate) fn claimed(&self, credential: &Credential, state: &State) -> Option<Proved> {
-        let token = match credential {
-            Credential::CertificateWithSession { token, .. } => str::from_utf8(token.expose_secret()).ok()?,
-            Credential::Signature(check) => check.session_token()?,
+        let session = match credential {
+            Credential::CertificateWithSession { token, .. } => {
+                self.sessions.open(str::from_utf8(token.expose_secret()).ok()?, state)?
+            }
+            Credential::Signature(check) => self.sessions.open(check.session_token()?, state)?,
+            Credential::Console(cookie) => self.cookie(cookie, state)?,
             Credential::Certificate(_) | Credential::Nothing => return None,
         };
-        let session = self.sessions.open(token, state)?;
         Some(Proved { principal: session.principal(state)?, session: Some(session) })
     }
 
@@ -114,8 +117,15 @@ impl Authenticator {
                 Some(token) => self.session_of_signer(check.as_ref(), token, state, now),
                 None => self.signer(check.as_ref(), state),
             },
+            Credential::Console(cookie) => {
+                Proved::in_session(self.cookie(cookie, state).ok_or(ErrorCode::UnrecognizedClient)?, state, now)
+            }
             Credential::Nothing => Err(ErrorCode::MissingAuthenticationToken.into()),
         }
+    }
+
+    fn cookie(&self, cookie: &Plaintext, state: &State) -> Option<Arc<Session>> {
+        Session::of_ticket(&self.barrier, state, Purpose::Cookie, cookie).map(Arc::new)
     }
 
     /// Drops what was opened of access keys and sessions that prove nothing any more.
@@ -174,9 +184,12 @@ impl Proved {
     }
 
     /// The principal of a session, whichever front its token came by.
-    fn in_session(session: Arc<Session>, state: &State, now: Timestamp) -> Result<Self, ApiError> {
+    pub(crate) fn in_session(session: Arc<Session>, state: &State, now: Timestamp) -> Result<Self, ApiError> {
         if session.has_ended(now) {
             return Err(ErrorCode::ExpiredToken.into());
+        }
+        if session.was_signed_out(state) {
+            return Err(ErrorCode::UnrecognizedClient.into());
         }
         // A session ends with the binding of its certificate, and another binding of that name does not bring it back.
         let is_bound = |uri: &Arc<str>| binding(uri, state).is_some_and(|known| known.changed_at <= session.begun_on);

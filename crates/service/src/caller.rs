@@ -58,6 +58,8 @@ pub enum Credential {
     Nothing,
     /// A SigV4 signature whose form, date and scope have been checked.
     Signature(Arc<dyn SignatureCheck>),
+    /// The cookie of a session of the console.
+    Console(Plaintext),
 }
 
 impl Credential {
@@ -68,6 +70,7 @@ impl Credential {
                 Self::CertificateWithSession { uri: uri.clone(), token: Plaintext::copy_from(token.expose_secret()) }
             }
             Self::Nothing => Self::Nothing,
+            Self::Console(cookie) => Self::Console(Plaintext::copy_from(cookie.expose_secret())),
             Self::Signature(check) => Self::Signature(check.clone()),
         }
     }
@@ -76,7 +79,7 @@ impl Credential {
     pub fn certificate(&self) -> Option<&str> {
         match self {
             Self::Certificate(uri) | Self::CertificateWithSession { uri, .. } => Some(uri),
-            Self::Signature(_) | Self::Nothing => None,
+            Self::Signature(_) | Self::Console(_) | Self::Nothing => None,
         }
     }
 }
@@ -87,6 +90,7 @@ impl fmt::Debug for Credential {
             Self::Certificate(uri) => write!(f, "Certificate({uri})"),
             Self::CertificateWithSession { uri, .. } => write!(f, "CertificateWithSession({uri})"),
             Self::Nothing => f.write_str("Nothing"),
+            Self::Console(_) => f.write_str("Console"),
             Self::Signature(check) => write!(f, "Signature({})", check.access_key_id().as_str()),
         }
     }

@@ -18,6 +18,7 @@ use types::{ApiError, ErrorCode, Namespace, Principal, ProposalId, Region, Times
 use crate::authenticate::{Authenticator, Proved};
 use crate::authorize::{Action, Authorized, Decision, Target, authorize, rests_on_tags};
 use crate::caller::{Answer, Caller, Credential};
+use crate::console::{ConsolePlace, Hashing, Load};
 use crate::key_uses::KeyUses;
 use crate::monitoring::Monitor;
 use crate::reach::Reach;
@@ -68,6 +69,10 @@ pub(crate) struct Door<R> {
     pub(crate) backup_reach: OnceLock<Arc<Reach>>,
     /// The settings of monitoring, once the node does it.
     pub(crate) monitor: OnceLock<Monitor>,
+    /// The console of this node, if it has one.
+    pub(crate) console: OnceLock<ConsolePlace>,
+    pub(crate) hashing: Hashing,
+    pub(crate) load: Load,
     /// The turn to search a backup: a search reads as fast as it can.
     pub(crate) backup_searches: Arc<Semaphore>,
     /// Absent where nothing can be sealed, as in tests.
@@ -97,6 +102,7 @@ pub(crate) struct View<'a> {
     /// The audit trail, for searches and events.
     pub(crate) recording: &'a Recording,
     pub(crate) monitor: Option<&'a Monitor>,
+    pub(crate) console: Option<&'a ConsolePlace>,
     touches: &'a Arc<Touches>,
 }
 
@@ -444,6 +450,9 @@ impl<R: Replicated> Door<R> {
             watchers: Arc::default(),
             backup_reach: OnceLock::new(),
             monitor: OnceLock::new(),
+            console: OnceLock::new(),
+            hashing: Hashing::default(),
+            load: Load::default(),
             backup_searches: Arc::new(Semaphore::new(1)),
             custody: None,
         }
@@ -616,7 +625,10 @@ impl<R: Replicated> Door<R> {
         record.hasten().await;
         let (mut view, mut past_barrier) = match self.view(caller, self.replicated.local_state(), record) {
             // `apply` knows which policies look at tags, but for those that a session was begun with.
-            Ok(view) if !view.session_rests_on_tags() => (view, false),
+            // Nor does it know of signing out.
+            Ok(view) if !view.session_rests_on_tags() && !matches!(caller.credential, Credential::Console(_)) => {
+                (view, false)
+            }
             // Or the caller may be newer than this node's state.
             Ok(_) | Err(_) => (self.view_past_barrier(caller, record).await?, true),
         };
@@ -726,7 +738,7 @@ impl<R: Replicated> Door<R> {
     }
 
     /// Proposes what was planned on `view`, and says what it came to at which log index.
-    async fn propose(&self, view: &View<'_>, command: Command) -> Result<(Outcome, u64), ApiError> {
+    pub(crate) async fn propose(&self, view: &View<'_>, command: Command) -> Result<(Outcome, u64), ApiError> {
         let proposal = Proposal {
             id: ProposalId::new(view.published.applied_index, key_service::random()),
             principal: view.principal.clone(),
@@ -848,6 +860,7 @@ impl<R: Replicated> Door<R> {
             date_orders: &self.date_orders,
             recording: &self.recording,
             monitor: self.monitor.get(),
+            console: self.console.get(),
             touches: &self.touches,
             published,
         }
@@ -858,7 +871,10 @@ impl<R: Replicated> Door<R> {
             Credential::Signature(_) => {
                 ApiError::new(ErrorCode::InvalidSignature, "Credential should be scoped to a valid region.")
             }
-            Credential::Certificate(_) | Credential::CertificateWithSession { .. } | Credential::Nothing => {
+            Credential::Certificate(_)
+            | Credential::CertificateWithSession { .. }
+            | Credential::Console(_)
+            | Credential::Nothing => {
                 let regions: Vec<&str> = self.regions.iter().map(Region::as_str).collect();
                 ApiError::validation(format_args!(
                     "Value '{}' at 'region' failed to satisfy constraint: Member must satisfy enum value set: [{}]",

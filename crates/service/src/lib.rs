@@ -19,6 +19,7 @@
 //!              |- touch          LastAccessedDate, once a day
 //!              |- trail/         searches in the audit trail
 //!              |- monitoring/    metrics, alarms, topics and usage
+//!              |- console/       signing in, and the questions that people ask
 //!              |- watch          changes of secrets, told to those who wait for them
 //!              |- rotations      what the leader does by itself: rotations of secrets, step by step
 //!              |- backups        of everything, for people and by schedule
@@ -38,6 +39,8 @@ mod authorize;
 mod backups;
 mod caller;
 mod cluster;
+mod console;
+mod declare;
 mod door;
 mod holds;
 mod identity;
@@ -88,6 +91,7 @@ pub use cluster::{
     TransferLeaderOutput, VotersOutput,
 };
 pub use consensus::Role;
+pub use console::{ConsolePlace, LoadSample, SessionTimes, SignIn, Visitor};
 pub use holds::{DueDeletion, FailedTrial, HoldOutput, TryRotationsOutput};
 pub use intake::{Held, Intake};
 pub use key_service::ProviderKind;

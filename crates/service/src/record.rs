@@ -539,7 +539,7 @@ fn shortened(text: &str) -> String {
 /// Returns whether CloudTrail says of an operation that it changes nothing. It says so of new sessions of roles, and
 /// not of those of users.
 fn is_read_only(name: &str) -> bool {
-    const READS: [&str; 18] = [
+    const READS: [&str; 19] = [
         "AssumeRole",
         "BatchGet",
         "Decrypt",
@@ -552,6 +552,7 @@ fn is_read_only(name: &str) -> bool {
         "Get",
         "List",
         "Lookup",
+        "Preview",
         "ReEncrypt",
         "Search",
         "Simulate",

@@ -205,6 +205,7 @@ impl Throttle {
     fn credential(&self, caller: &Caller) -> u64 {
         let named = match &caller.credential {
             Credential::Certificate(uri) | Credential::CertificateWithSession { uri, .. } => uri,
+            Credential::Console(cookie) => str::from_utf8(cookie.expose_secret()).unwrap_or_default(),
             Credential::Nothing => "",
             Credential::Signature(check) => check.access_key_id().as_str(),
         };

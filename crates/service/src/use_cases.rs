@@ -11,6 +11,7 @@ use types::{ApiError, ErrorCode, Region, Timestamp};
 use crate::accounts::{CloseAccount, CreateAccount, ListAccounts, ReopenAccount};
 use crate::api::backups::RecoverSecretInput;
 use crate::api::cluster::{SealStatusInput, ShredStatusInput, UnsealInput};
+use crate::api::login_profiles::{ChangePasswordInput, CreateLoginProfileInput, UpdateLoginProfileInput};
 use crate::api::sessions::AssumeRoleWithWebIdentityInput;
 use crate::api::topics::SubscribeInput;
 use crate::api::{CreateRotatorInput, TestRotatorInput};
@@ -20,6 +21,10 @@ use crate::backups::{DescribeBackups, ListBackups, PutBackupSchedule, RemoveBack
 use crate::caller::{Answer, Caller};
 use crate::cluster::{
     AddNode, Administration, CheckpointCluster, DescribeCluster, DigestCluster, RemoveNode, TransferLeader,
+};
+use crate::console::{
+    CreateConsoleLink, DeleteLoginProfile, DescribeNodeLoad, DescribeSecretHistory, ExplainOwnAccess, GetLoginProfile,
+    ListAllowedPrincipals, PreviewSchedule, SearchSecrets,
 };
 use crate::door::{Asked, Read, UseCase, Write};
 use crate::holds::{DescribeHold, ResumeCluster, TryRotations};
@@ -306,6 +311,10 @@ impl<I: Send, O: Output> Output for Apart<I, O> {
             output.members(to);
         }
     }
+
+    fn has_members(&self) -> bool {
+        self.output.as_ref().is_some_and(Output::has_members)
+    }
 }
 
 fn apart<I: RequestInput, O: Output + 'static>(way: WayApart<I, O>) -> Box<dyn Case> {
@@ -316,7 +325,7 @@ fn apart<I: RequestInput, O: Output + 'static>(way: WayApart<I, O>) -> Box<dyn C
 type Row = (Action, fn() -> Box<dyn Case>);
 
 /// Operations that have a way of their own, by their places.
-const APART: [(usize, Row); 8] = [
+const APART: [(usize, Row); 11] = [
     // Its caller has no credentials.
     (
         AssumeRoleWithWebIdentityInput::OPERATION,
@@ -331,6 +340,25 @@ const APART: [(usize, Row); 8] = [
     (
         TestRotatorInput::OPERATION,
         (Action::TestRotator, || apart(|service, caller, input| Box::pin(service.test_rotator(caller, input)))),
+    ),
+    // Passwords are hashed first.
+    (
+        CreateLoginProfileInput::OPERATION,
+        (Action::CreateLoginProfile, || {
+            apart(|service, caller, input| Box::pin(service.door.create_login_profile(caller, input)))
+        }),
+    ),
+    (
+        UpdateLoginProfileInput::OPERATION,
+        (Action::UpdateLoginProfile, || {
+            apart(|service, caller, input| Box::pin(service.door.update_login_profile(caller, input)))
+        }),
+    ),
+    (
+        ChangePasswordInput::OPERATION,
+        (Action::ChangePassword, || {
+            apart(|service, caller, input| Box::pin(service.door.change_password(caller, input)))
+        }),
     ),
     // The name of its receiver is resolved first.
     (
@@ -644,6 +672,15 @@ use_cases! {
     write DeleteMetricFilter;
     read TestMetricFilter;
     read GetUsageReport;
+    read GetLoginProfile;
+    write DeleteLoginProfile;
+    read CreateConsoleLink;
+    read SearchSecrets;
+    read DescribeSecretHistory;
+    read ListAllowedPrincipals;
+    read ExplainOwnAccess;
+    read PreviewSchedule;
+    administer DescribeNodeLoad;
 }
 
 #[cfg(test)]

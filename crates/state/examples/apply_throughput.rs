@@ -118,6 +118,7 @@ fn put(arn: &SecretArn, number: u64) -> Command {
         token: token(number),
         value: value(number),
         stages: vec![StagingLabel::Current],
+        expected_current: None,
     })
 }
 

@@ -132,7 +132,7 @@ impl State {
         Ok(Applied::Bootstrapped)
     }
 
-    pub(crate) fn create_secret(&mut self, command: CreateSecret) -> Outcome {
+    pub(crate) fn create_secret(&mut self, principal: &Principal, command: CreateSecret) -> Outcome {
         if let Some(existing) = self.secret_named(&command.namespace, &command.name) {
             if self.is_replica(existing) {
                 return Err(name_exists(&command.name).into());
@@ -171,7 +171,8 @@ impl State {
         if let (Some(token), Some(value)) = (&version, command.value) {
             labels::attach(&mut secret.labels, token, &[StagingLabel::Current], true);
             let part = secret.draw_part();
-            secret.versions.push(VersionEntry::unread(part, token.clone(), self.time, value));
+            let author = self.author(principal, secret.namespace.account);
+            secret.versions.push(VersionEntry::unread(part, token.clone(), self.time, value, author));
         }
         let secret = Arc::new(secret);
         self.index(secret.clone());
@@ -180,7 +181,7 @@ impl State {
     }
 
     pub(crate) fn put_secret_value(&mut self, principal: &Principal, command: PutSecretValue) -> Outcome {
-        let PutSecretValue { target, token, value, stages } = command;
+        let PutSecretValue { target, token, value, stages, expected_current } = command;
         let secret = self.live_secret(&target)?;
         if *principal == Principal::System && secret.holder(&StagingLabel::Pending) != Some(&token) {
             // The cluster writes for a rotation, which has been ended meanwhile.
@@ -189,24 +190,27 @@ impl State {
         if was_written_before(secret, &token, &value)? {
             return Ok(written(secret, Some(token)));
         }
-        let next = self.with_value(secret, &token, value, &stages)?;
+        must_have_current(secret, expected_current.as_ref())?;
+        let next = self.with_value(secret, principal, &token, value, &stages)?;
         let applied = written(&next, Some(token));
         self.change(next);
         Ok(applied)
     }
 
-    pub(crate) fn update_secret(&mut self, index: u64, command: UpdateSecret) -> Outcome {
-        let UpdateSecret { target, token, description, kms_key_id, key_alias: _, value, rewrap } = command;
+    pub(crate) fn update_secret(&mut self, index: u64, principal: &Principal, command: UpdateSecret) -> Outcome {
+        let UpdateSecret { target, token, description, kms_key_id, key_alias: _, value, rewrap, expected_current } =
+            command;
         let secret = self.live_secret(&target)?;
         let (mut next, version) = match value {
             None => (secret.as_ref().clone(), None),
             // The metadata belongs to the same request and was changed with it; others may have changed it since.
             Some(value) if was_written_before(secret, &token, &value)? => return Ok(written(secret, Some(token))),
             Some(value) => {
-                let next = self.with_value(secret, &token, value, &[StagingLabel::Current])?;
+                let next = self.with_value(secret, principal, &token, value, &[StagingLabel::Current])?;
                 (next, Some(token))
             }
         };
+        must_have_current(secret, expected_current.as_ref())?;
         if kms_key_id.is_some() {
             next.key_changed_at = index;
         }
@@ -348,6 +352,7 @@ impl State {
     fn with_value(
         &self,
         secret: &Secret,
+        principal: &Principal,
         token: &VersionId,
         value: SealedValue,
         stages: &[StagingLabel],
@@ -356,11 +361,12 @@ impl State {
         labels::attach(&mut next.labels, token, stages, !secret.has_labelled_value());
         self.keep_pending(secret, &mut next.labels);
         self.must_have_no_more_labels(secret, &next.labels)?;
+        let author = self.author(principal, secret.namespace.account);
         match secret.version(token) {
-            Some(placeholder) => next.versions.replace(filled(placeholder, value)),
+            Some(placeholder) => next.versions.replace(filled(placeholder, value, author)),
             None => {
                 make_room(&mut next, self.time, self.quota(Quota::VersionsPerSecret))?;
-                let entry = VersionEntry::unread(next.draw_part(), token.clone(), self.time, value);
+                let entry = VersionEntry::unread(next.draw_part(), token.clone(), self.time, value, author);
                 next.versions.push(entry);
             }
         }
@@ -432,6 +438,15 @@ fn was_written_before(secret: &Secret, token: &VersionId, value: &SealedValue) -
     }
 }
 
+/// Refuses a write that began on another version than the one which is current now.
+fn must_have_current(secret: &Secret, expected: Option<&VersionId>) -> Result<(), ApiError> {
+    if expected.is_none() || secret.holder(&StagingLabel::Current) == expected {
+        return Ok(());
+    }
+    let text = "The secret has another current version than the request expects. Nothing was changed.";
+    Err(ApiError::new(ErrorCode::PreconditionNotMet, text))
+}
+
 /// Returns whether two seals hold one value. The fingerprint covers the kind too; ciphertexts always differ.
 fn is_same(kept: &SealedValue, value: &SealedValue) -> bool {
     kept.kind == value.kind && bool::from(kept.fingerprint.ct_eq(&value.fingerprint))
@@ -443,8 +458,8 @@ pub(crate) fn written(secret: &Secret, version: Option<VersionId>) -> Applied {
 }
 
 /// A placeholder with its value; everything else of it stays.
-fn filled(placeholder: &VersionEntry, value: SealedValue) -> VersionEntry {
-    let Version { part, ref id, created, value: _, sealed_under: _ } = *placeholder.version;
-    let full = Arc::new(Version { part, id: id.clone(), created, value: Some(value), sealed_under: None });
+fn filled(placeholder: &VersionEntry, value: SealedValue, author: Option<Arc<str>>) -> VersionEntry {
+    let Version { part, ref id, created, value: _, sealed_under: _, author: _ } = *placeholder.version;
+    let full = Arc::new(Version { part, id: id.clone(), created, value: Some(value), sealed_under: None, author });
     VersionEntry::new(full, placeholder.last_accessed)
 }

@@ -36,6 +36,7 @@ use crate::rotation::{CancelRotateSecret, RotateSecret};
 use crate::rotation_job::ChangeRotation;
 use crate::rotator::{CreateRotator, DeleteRotator};
 use crate::secret::{KmsKeyId, SealedValue, SecretUid};
+use crate::sign_in::{EndSession, NotePassword, PutLoginProfile};
 use crate::state::State;
 use crate::trail::AnchorTrail;
 
@@ -168,11 +169,11 @@ commands! {
     // These commands have a key wrap something, or change a key.
     with_keys {
         /// CreateSecret, with or without a first version.
-        CreateSecret: |state, _, command| state.create_secret(command);
+        CreateSecret: |state, by, command| state.create_secret(by.principal, command);
         /// PutSecretValue.
-        PutSecretValue on target: |state, by, command| state.put_secret_value(by.principal, command);
+        PutSecretValue on target from level: |state, by, command| state.put_secret_value(by.principal, command);
         /// UpdateSecret, with or without a new version.
-        UpdateSecret on target: |state, by, command| state.update_secret(by.index, command);
+        UpdateSecret on target from level: |state, by, command| state.update_secret(by.index, by.principal, command);
         /// ReplicateSecretToRegions.
         ReplicateSecretToRegions on target: |state, by, command| state.replicate(by.index, &command);
         /// Another change of a key.
@@ -284,6 +285,12 @@ commands! {
         CountRecords from 2: |state, _, command| state.count_records(command);
         /// The end of what monitoring has kept for long enough.
         TidyMonitoring from 2: |state, _, command| Ok(state.tidy_monitoring(&command));
+        /// A change of a user's password.
+        PutLoginProfile from 2: |state, by, command| state.put_login_profile(by.index, command);
+        /// A password that somebody has typed.
+        NotePassword from 2: |state, _, command| state.note_password(&command);
+        /// The end of a session of the console.
+        EndSession from 2: |state, _, command| state.end_session(command);
     }
 }
 
@@ -375,6 +382,14 @@ pub struct PutSecretValue {
     pub value: SealedValue,
     /// Labels for the new version; AWSCURRENT where the request names none.
     pub stages: Vec<StagingLabel>,
+    /// The version that must be AWSCURRENT.
+    pub expected_current: Option<VersionId>,
+}
+
+impl PutSecretValue {
+    const fn level(&self) -> Level {
+        if self.expected_current.is_some() { Level(2) } else { Level::FIRST }
+    }
 }
 
 /// The way in which a secret is deleted.
@@ -415,6 +430,14 @@ pub struct UpdateSecret {
     pub value: Option<SealedValue>,
     /// The labelled versions under the new key; absent to leave them under their present one.
     pub rewrap: Option<VersionWraps>,
+    /// The version that must be AWSCURRENT.
+    pub expected_current: Option<VersionId>,
+}
+
+impl UpdateSecret {
+    const fn level(&self) -> Level {
+        if self.expected_current.is_some() { Level(2) } else { Level::FIRST }
+    }
 }
 
 /// The move of one staging label.

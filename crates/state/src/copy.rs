@@ -7,13 +7,14 @@ use crate::keyring::{Reseal, Resealed};
 use crate::rotation::Rotation;
 use crate::rotation_job::Rotations;
 use crate::secret::Secret;
+use crate::sign_in::SignIns;
 use crate::state::State;
 use crate::table::Table;
 
 impl State {
     /// Gives the state to another cluster, whose barrier has sealed the keys again.
     ///
-    /// No access key is in force there, and nothing is rotated, replicated or sent. A founding has to follow.
+    /// No access key or password is in force there, and nothing is rotated, replicated or sent. A founding has to follow.
     #[must_use]
     pub fn for_another_cluster(mut self, keys: Vec<Resealed>) -> Self {
         self.reseal(0, Reseal { keys });
@@ -21,6 +22,7 @@ impl State {
         self.end_rotations();
         self.end_replication();
         self.end_notifications();
+        self.sign_ins = SignIns::default();
         self.trails = Table::default();
         (self.keyring, self.founding) = (None, None);
         (self.backup_schedule, self.backup_progress) = (None, None);

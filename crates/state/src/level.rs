@@ -218,6 +218,8 @@ impl State {
         if to == Level::FIRST {
             self.forget_certificates();
             self.forget_monitoring();
+            self.forget_the_past();
+            self.sign_ins.ended = crate::table::Table::default();
         }
         self.take_level(to, held);
         // Every level knows this outcome, so that it may be remembered at all of them.

@@ -85,6 +85,7 @@ mod level;
 mod lists;
 mod monitoring;
 mod outcome;
+mod past;
 mod proposals;
 mod quotas;
 mod record;
@@ -95,6 +96,7 @@ mod rotation;
 mod rotation_job;
 mod rotator;
 mod secret;
+mod sign_in;
 mod stages;
 mod state;
 mod table;
@@ -149,6 +151,7 @@ pub use monitoring::{
     TidyMonitoring, Topic, TopicTerms, Trial, Usage, UsageAmounts, UsageGroup, UsageRow, Watched, WeightedValue,
 };
 pub use outcome::{Applied, Outcome, Refusal};
+pub use past::PastRotations;
 pub use proposals::{ProposalResult, Proposals};
 pub use quotas::{Quota, Quotas, SetQuota};
 pub use record::{Counters, Record, RecordKey, RecordKind, SecretRecord, VersionPart};
@@ -164,6 +167,7 @@ pub use rotation_job::{
 };
 pub use rotator::{CreateRotator, Database, DeleteRotator, Reach, RegisteredRotator, RotatorKind, RotatorTerms};
 pub use secret::{Deletion, KmsKeyId, SealedValue, Secret, SecretUid, Version, VersionEntry};
+pub use sign_in::{EndSession, EndedSession, LoginProfile, NotePassword, Password, PutLoginProfile};
 pub use state::{NamespaceIndex, State};
 pub use trail::{AnchorTrail, TrailAnchor, TrailAnchors};
 pub use versions::Versions;

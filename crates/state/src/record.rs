@@ -23,6 +23,7 @@ use crate::keyring::Keyring;
 use crate::keys::{Alias, DestroyedKey, EncryptionKey, Grant, RewrapJob};
 use crate::level::{Level, Upgrade};
 use crate::monitoring::{Alarm, AlarmEvent, Meter, MetricFilter, Notice, Points, Series, Stretch, Topic, Trial, Usage};
+use crate::past::PastRotations;
 use crate::proposals::ProposalResult;
 use crate::quotas::Quotas;
 use crate::replication::Replica;
@@ -30,6 +31,7 @@ use crate::resource_policy::ResourcePolicy;
 use crate::rotation_job::RotationJob;
 use crate::rotator::RegisteredRotator;
 use crate::secret::{Secret, SecretUid, Version, VersionEntry};
+use crate::sign_in::{EndedSession, LoginProfile};
 use crate::state::State;
 use crate::table::{Each, Listed, Rows, Stored};
 use crate::trail::TrailAnchors;
@@ -229,6 +231,12 @@ records! {
         Stretch(Stretch) = 99 in monitoring.stretches;
         /// The start of an account's trial.
         Trial(Trial) = 100 in monitoring.trials;
+        /// The password of a user.
+        LoginProfile(LoginProfile) = 110 in sign_ins.profiles;
+        /// A session of the console that has ended early.
+        EndedSession(EndedSession) = 111 in sign_ins.ended;
+        /// Earlier rotations of a secret.
+        PastRotations(PastRotations) = 112 in past_rotations;
     }
 }
 
@@ -269,6 +277,7 @@ impl RecordKind {
                 | Self::Meter
                 | Self::Stretch
                 | Self::Trial
+                | Self::PastRotations
         )
     }
 }

@@ -381,8 +381,14 @@ impl State {
         let mut next = secret.clone();
         make_room(&mut next, self.time, self.quota(Quota::VersionsPerSecret))?;
         labels::place(&mut next.labels, StagingLabel::Pending, token);
-        let placeholder =
-            Version { part: next.draw_part(), id: token.clone(), created: self.time, value: None, sealed_under: None };
+        let placeholder = Version {
+            part: next.draw_part(),
+            id: token.clone(),
+            created: self.time,
+            value: None,
+            sealed_under: None,
+            author: None,
+        };
         next.versions.push(VersionEntry::new(Arc::new(placeholder), None));
         Ok(next)
     }
@@ -499,6 +505,7 @@ impl State {
     }
 
     fn put_job(&mut self, job: RotationJob) {
+        self.keep_rotation_before(&job);
         self.rotations.jobs.put(job);
     }
 
@@ -570,6 +577,7 @@ impl State {
     pub(crate) fn forget_rotation(&mut self, secret: SecretUid) {
         self.rotations.configured.remove(&secret);
         self.rotations.jobs.remove(&secret);
+        self.past_rotations.remove(&secret);
     }
 
     /// The index of secrets that rotate by themselves says what the secrets say.

@@ -161,8 +161,14 @@ impl VersionEntry {
     }
 
     /// A version that was not read yet.
-    pub(crate) fn unread(part: u64, id: VersionId, created: Timestamp, value: SealedValue) -> Self {
-        Self::new(Arc::new(Version { part, id, created, value: Some(value), sealed_under: None }), None)
+    pub(crate) fn unread(
+        part: u64,
+        id: VersionId,
+        created: Timestamp,
+        value: SealedValue,
+        author: Option<Arc<str>>,
+    ) -> Self {
+        Self::new(Arc::new(Version { part, id, created, value: Some(value), sealed_under: None, author }), None)
     }
 
     pub(crate) fn mark_of(id: &VersionId) -> [u8; 8] {
@@ -184,6 +190,8 @@ pub struct Version {
     /// The ARN that the value is sealed under, where that is another than the secret's: the secret was a replica when
     /// it got the version.
     pub sealed_under: Option<SecretArn>,
+    /// Name of the principal that gave it its value; absent for versions from before level 2.
+    pub author: Option<Arc<str>>,
 }
 
 /// A value as it is stored and replicated: encrypted before it was proposed.

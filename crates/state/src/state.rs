@@ -18,12 +18,14 @@ use crate::keyring::Keyring;
 use crate::keys::{EncryptionKey, Keys};
 use crate::level::Upgrade;
 use crate::monitoring::Monitoring;
+use crate::past::PastRotations;
 use crate::proposals::Proposals;
 use crate::quotas::Quotas;
 use crate::replication::Replicas;
 use crate::resource_policy::ResourcePolicy;
 use crate::rotation_job::Rotations;
 use crate::secret::{Secret, SecretUid};
+use crate::sign_in::SignIns;
 use crate::table::Table;
 use crate::trail::TrailAnchors;
 
@@ -92,6 +94,8 @@ pub struct State {
     pub(crate) backup_schedule: Option<Arc<BackupSchedule>>,
     pub(crate) backup_progress: Option<Arc<BackupProgress>>,
     pub(crate) monitoring: Monitoring,
+    pub(crate) sign_ins: SignIns,
+    pub(crate) past_rotations: Table<PastRotations>,
 }
 
 impl State {
@@ -196,6 +200,9 @@ impl State {
             backup_schedule: _,
             backup_progress: _,
             monitoring: _,
+            // Only the console asks for these, and its reads are never stale.
+            sign_ins: _,
+            past_rotations: _,
         } = self;
         is_same(cluster.as_ref(), earlier.cluster.as_ref())
             && is_same(client_authorities.as_ref(), earlier.client_authorities.as_ref())

@@ -155,7 +155,7 @@ mod tests {
     fn entry(part: u64) -> VersionEntry {
         let id = VersionId::parse(&format!("{part:032}")).unwrap();
         VersionEntry::new(
-            Arc::new(Version { part, id, created: Timestamp::ZERO, value: None, sealed_under: None }),
+            Arc::new(Version { part, id, created: Timestamp::ZERO, value: None, sealed_under: None, author: None }),
             None,
         )
     }
@@ -185,7 +185,7 @@ mod tests {
         let entry = |part, start: &str| {
             let id = VersionId::parse(&format!("{start}{:032}", 0)).unwrap();
             VersionEntry::new(
-                Arc::new(Version { part, id, created: Timestamp::ZERO, value: None, sealed_under: None }),
+                Arc::new(Version { part, id, created: Timestamp::ZERO, value: None, sealed_under: None, author: None }),
                 None,
             )
         };

@@ -14,6 +14,7 @@ mod identity;
 mod keys;
 mod levels;
 mod monitoring;
+mod people;
 mod rotations;
 mod trail;
 
@@ -206,6 +207,7 @@ fn commands() -> [(&'static str, Command); 32] {
         token: version_id('e'),
         value: SealedValue { kind: ValueKind::String, ..value() },
         stages: vec![StagingLabel::Pending, StagingLabel::parse("blue").unwrap()],
+        expected_current: None,
     };
     let bootstrap = Bootstrap {
         account: account(),
@@ -224,8 +226,16 @@ fn commands() -> [(&'static str, Command); 32] {
     let update = |description: Option<&str>, kms_key_id: Option<&str>, value| {
         let (description, kms_key_id) = (description.map(Into::into), kms_key_id.map(Into::into));
         let token = version_id('e');
-        let update =
-            UpdateSecret { target: arn(), token, description, kms_key_id, key_alias: None, value, rewrap: None };
+        let update = UpdateSecret {
+            target: arn(),
+            token,
+            description,
+            kms_key_id,
+            key_alias: None,
+            value,
+            rewrap: None,
+            expected_current: None,
+        };
         Command::UpdateSecret(update)
     };
     let rotate = |rules: Option<RotationRules>, immediately| {
@@ -495,7 +505,14 @@ pub(crate) fn records() -> Vec<(&'static str, RecordKey, Record)> {
         secret: Arc::new(Secret { tags: Some(Vec::new()), ..(*bare_secret().secret).clone() }),
         versions: Vec::new(),
     };
-    let version = Version { part: 2, id: version_id('f'), created: at(1), value: Some(value()), sealed_under: None };
+    let version = Version {
+        part: 2,
+        id: version_id('f'),
+        created: at(1),
+        value: Some(value()),
+        sealed_under: None,
+        author: None,
+    };
     let placeholder = Version { value: None, ..version.clone() };
     let promoted = Version { sealed_under: Some(arn()), ..version.clone() };
     let replicated = Version { value: Some(replicated_value()), ..version.clone() };

@@ -26,6 +26,7 @@ pub fn put_secret_value(secret: &str, token: &str, value: &str) -> PutSecretValu
         secret_binary: None,
         version_stages: None,
         rotation_token: None,
+        expected_current_version_id: None,
     }
 }
 

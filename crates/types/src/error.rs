@@ -188,6 +188,8 @@ error_codes! {
     MissingParameter = "MissingRequiredParameterException", 400, false, InvalidArgument;
     /// Members of a request of CloudWatch that exclude each other.
     InvalidParameterCombination = "InvalidParameterCombinationException", 400, false, InvalidArgument;
+    /// A password that is too short or too long.
+    PasswordPolicyViolation = "PasswordPolicyViolation", 400, true, InvalidArgument;
 }
 
 impl ErrorCode {

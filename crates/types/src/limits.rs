@@ -556,3 +556,14 @@ pub const USAGE_TAG_KEYS: usize = 20;
 pub const USAGE_ROWS: usize = 1_000;
 /// Days of a free trial.
 pub const TRIAL_DAYS: u32 = 30;
+
+// The console.
+
+/// Characters of a user's password. Source: IAM user guide, the default password policy.
+pub const LOGIN_PASSWORD_CHARS: std::ops::RangeInclusive<usize> = 8..=128;
+/// Sessions of an account that were signed out of, and links that were used, in about a day.
+pub const ENDED_SESSIONS_PER_ACCOUNT: usize = 20_000;
+/// The part of [`ENDED_SESSIONS_PER_ACCOUNT`] that one user or role may take, so that none shuts out the others.
+pub const ENDED_SESSIONS_PER_HOLDER: usize = 200;
+/// Rotations of a secret that are kept beside its last one.
+pub const PAST_ROTATIONS: usize = 19;

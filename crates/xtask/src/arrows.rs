@@ -44,9 +44,10 @@ const TABLE: &[(&str, &[&str])] = &[
     ),
     ("grpc", &["api", "audit", "service", "proto", "net"]),
     ("aws", &["api", "audit", "service", "proto", "net"]),
-    ("console", &["api", "service", "proto", "net"]),
+    ("difference", &[]),
+    ("console", &["api", "service", "net", "difference"]),
     ("client", &["proto"]),
-    ("cli", &["policy", "state", "key-service", "audit", "proto", "net", "storage", "client", "backups"]),
+    ("cli", &["policy", "state", "key-service", "audit", "proto", "net", "storage", "client", "backups", "difference"]),
 ];
 
 /// The composition root, and what is for tests and developers.

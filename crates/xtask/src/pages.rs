@@ -13,6 +13,7 @@ const PAGES: &[&str] = &[
     "deploy/audit.md",
     "deploy/audit-format.md",
     "deploy/backups.md",
+    "deploy/console.md",
     "deploy/databases.md",
     "deploy/observability/README.md",
     "deploy/watch.md",

@@ -1,6 +1,6 @@
 //! The things that tests need beside cargo: a Python environment with boto3, the AWS CLI, Ansible and grpcio, and a
 //! Node.js one with AWS's SDK, grpc-js and pg, at pinned versions, under `target/`; the AWS CLI 2; Go; strace; libfaketime;
-//! SoftHSM; PostgreSQL, PgBouncer, MariaDB, MySQL and MongoDB; SeaweedFS; Prometheus; Terraform; Kubernetes' API server;
+//! Chromium; SoftHSM; PostgreSQL, PgBouncer, MariaDB, MySQL and MongoDB; SeaweedFS; Prometheus; Terraform; Kubernetes' API server;
 //! a clean Debian; and the privileges to trace, to mount and to change the root directory.
 
 use std::env;
@@ -235,6 +235,17 @@ pub(crate) fn strace() -> Result<PathBuf> {
         debian_packages(&["strace"])?;
     }
     on_path("strace")
+}
+
+/// Chromium; on Debian, as root, installed when it is missing.
+///
+/// # Errors
+/// When it is missing and cannot be installed.
+pub(crate) fn chromium() -> Result<PathBuf> {
+    if !exists("chromium", "--version") {
+        debian_packages(&["chromium", "fonts-liberation"])?;
+    }
+    on_path("chromium")
 }
 
 /// The library that gives a program another time; on Debian, as root, installed when it is missing.

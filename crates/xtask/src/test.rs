@@ -13,11 +13,13 @@ use crate::step::{Step, exists, say, target};
 const CLUSTERS: &str = "tests/clusters";
 /// The tests that need Python: whole modules, and by name.
 const PYTHON_TESTS: &[&str] = &[
+    "alarms::",
     "ansible::",
     "audit::no_secret_",
     "audit::unmodified_",
     "audit_trail::every_value_",
     "aws_clients::",
+    "console::",
     "iam::boto3_",
     "iam::the_aws_cli_",
     "keys::boto3_",
@@ -34,7 +36,14 @@ const PYTHON_TESTS: &[&str] = &[
     "whole_api::awss_caching_library_",
 ];
 /// The tests that need Node.js.
-const JAVASCRIPT_TESTS: &[&str] = &["audit::unmodified_", "pages::programs_", "services::", "whole_api::javascript_"];
+const JAVASCRIPT_TESTS: &[&str] = &[
+    "alarms::clients_",
+    "audit::unmodified_",
+    "console::browser_",
+    "pages::programs_",
+    "services::",
+    "whole_api::javascript_",
+];
 /// The tests that need the AWS CLI 2.
 const AWS_CLI_TESTS: &[&str] = &["audit::aws_cli_2_"];
 /// The tests that need Go.
@@ -73,6 +82,8 @@ const KUBERNETES_TESTS: &[&str] = &["kubernetes::"];
 const DEBIAN_TESTS: &[&str] = &["package::"];
 /// The tests that look at what servers ask of the kernel.
 const STRACE_TESTS: &[&str] = &["audit_trail::the_record_", "synced::"];
+/// The tests of the console in a browser.
+const BROWSER_TESTS: &[&str] = &["console::browser_"];
 /// The tests in which clocks are wrong.
 const FAKETIME_TESTS: &[&str] = &["certificates::a_cluster_that_was_off_"];
 /// The module of the tests of pages whose examples use jq.
@@ -102,6 +113,7 @@ struct Provided {
     go: Option<PathBuf>,
     strace: Option<PathBuf>,
     faketime: Option<PathBuf>,
+    chromium: Option<PathBuf>,
     softhsm: Option<PathBuf>,
     postgres: Option<PathBuf>,
     pgbouncer: Option<PathBuf>,
@@ -139,6 +151,11 @@ impl Provided {
             Ok(strace) => provided.strace = Some(strace),
             Err(error) if skip_missing => provided.skipped.push((STRACE_TESTS, error)),
             Err(error) => return Err(error.context("tests need strace; --skip-missing runs the others")),
+        }
+        match provision::chromium() {
+            Ok(chromium) => provided.chromium = Some(chromium),
+            Err(error) if skip_missing => provided.skipped.push((BROWSER_TESTS, error)),
+            Err(error) => return Err(error.context("tests need Chromium; --skip-missing runs the others")),
         }
         match provision::faketime() {
             Ok(faketime) => provided.faketime = Some(faketime),
@@ -228,6 +245,7 @@ impl Provided {
             ("CONCLAVE_TEST_GO", &self.go),
             ("CONCLAVE_TEST_STRACE", &self.strace),
             ("CONCLAVE_TEST_FAKETIME", &self.faketime),
+            ("CONCLAVE_TEST_CHROMIUM", &self.chromium),
             ("CONCLAVE_TEST_SOFTHSM", &self.softhsm),
             ("CONCLAVE_TEST_POSTGRES", &self.postgres),
             ("CONCLAVE_TEST_PGBOUNCER", &self.pgbouncer),

@@ -149,7 +149,7 @@ assert (summary['Users'], summary['Groups'], summary['Roles'], summary['Policies
 # Every operation of IAM that botocore knows is answered, but for these. A caller without permissions changes nothing.
 NOT_SERVED = """
     AcceptDelegationRequest AcquireRole AssociateDelegationRequest CreateAccountAlias CreateDelegationRequest
-    CreateInstanceProfile CreateLoginProfile CreateSAMLProvider CreateServiceLinkedRole
+    CreateInstanceProfile CreateSAMLProvider CreateServiceLinkedRole
     CreateServiceSpecificCredential DeleteServiceLinkedRole DisableOrganizationsRootCredentialsManagement
     DisableOrganizationsRootSessions DisableOutboundWebIdentityFederation
     EnableOrganizationsRootCredentialsManagement EnableOrganizationsRootSessions

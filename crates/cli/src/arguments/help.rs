@@ -68,6 +68,9 @@ const EXAMPLES: &[(&str, &[&str])] = &[
         ],
     ),
     ("secret access", &["conclave secret access prod/db", "conclave secret access prod/db --since 7d --output json"]),
+    ("secret history", &["conclave secret history prod/db"]),
+    ("secret diff", &["conclave secret diff prod/db 6 7", "conclave secret diff stage/db prod/db --exit-code"]),
+    ("secret rollback", &["conclave secret rollback prod/db --to 6"]),
     ("secret unused", &["conclave secret unused --days 180"]),
     ("secret update", &["conclave secret update prod/db --description 'the second database' --kms-key-id alias/app"]),
     ("secret stage", &["conclave secret stage prod/db blue --move-to-version-id 6c155336-210f-43ee-9d2d-57a29a32e31c"]),
@@ -97,6 +100,11 @@ const EXAMPLES: &[(&str, &[&str])] = &[
         &["conclave policy explain --principal billing --action secretsmanager:GetSecretValue --resource prod/db"],
     ),
     ("policy lint", &["conclave policy lint --from-file policy.json"]),
+    (
+        "policy who",
+        &["conclave policy who prod/db", "conclave policy who prod/db --action secretsmanager:PutSecretValue"],
+    ),
+    ("console", &["conclave console", "conclave console --print"]),
     ("policy replay", &["conclave policy replay --policy policy.json --user billing --since 30d"]),
     (
         "audit lookup",

@@ -25,6 +25,16 @@ pub(crate) enum IamPolicyCommand {
         #[command(flatten)]
         connection: Connection,
     },
+    /// Lists the principals that can read a secret, or do something else to it.
+    Who {
+        /// Name or ARN.
+        secret_id: String,
+        /// Action, `service:Operation` [default: secretsmanager:GetSecretValue].
+        #[arg(long)]
+        action: Option<String>,
+        #[command(flatten)]
+        connection: Connection,
+    },
     /// Tries a policy on the calls that the audit trail has, as if it was the only one of their callers. Ends with status
     /// 1 if it would deny what was allowed.
     Replay {

@@ -8,6 +8,8 @@ pub(crate) mod backup;
 mod certificates;
 pub(crate) mod cluster;
 pub(crate) mod completions;
+pub(crate) mod console;
+mod history;
 pub(crate) mod iam;
 pub(crate) mod key;
 pub(crate) mod login;

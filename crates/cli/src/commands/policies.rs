@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::io::{self, Write};
 
+use client::console::ListAllowedPrincipalsRequest;
 use client::identity::{
     ContextEntry, ExplainDecisionRequest, ExplainDecisionResponse, ExplainedStatement, GetRoleRequest, GetUserRequest,
     Identity,
@@ -17,7 +18,7 @@ use super::iam::json::Json;
 use super::secret::pair;
 use crate::arguments::{Connection, IamPolicyCommand, KindOfPolicy};
 use crate::files::read_policy;
-use crate::output::{Output, note, warn};
+use crate::output::{Output, Table, note, warn};
 
 /// Runs a question.
 pub(crate) fn run(command: IamPolicyCommand, output: Output) -> anyhow::Result<()> {
@@ -29,11 +30,28 @@ pub(crate) fn run(command: IamPolicyCommand, output: Output) -> anyhow::Result<(
             let explained = block_on(explain(request, &connection))?;
             output.print(&explained.json(), |out| write_explained(out, &explained))
         }
+        IamPolicyCommand::Who { secret_id, action, connection } => {
+            let request = ListAllowedPrincipalsRequest { secret_id, action_name: action, resource_policy: None };
+            block_on(Box::pin(who(request, &connection, output)))
+        }
         IamPolicyCommand::Replay { replay, connection } => {
             block_on(Box::pin(super::replay::replay(replay, &connection, output)))
         }
         IamPolicyCommand::Lint { kind, document } => lint(kind, &read_policy(document.from_file.as_deref())?, output),
     }
+}
+
+async fn who(request: ListAllowedPrincipalsRequest, connection: &Connection, output: Output) -> anyhow::Result<()> {
+    let principals = super::connect(connection)?.console().list_allowed_principals(request).await?.principals;
+    let json = principals.iter().map(|one| {
+        json!({ "Arn": one.arn, "Kind": one.kind, "Name": one.name, "Conditions": one.conditions, "Reason": one.reason })
+    });
+    let table = Table::new(["PRINCIPAL", "KIND", "ALLOWED", "BY"]).with(principals.iter().map(|one| {
+        let allowed =
+            if one.conditions.is_empty() { "yes".to_owned() } else { format!("if {}", one.conditions.join(", ")) };
+        [one.name.clone(), one.kind.clone(), allowed, one.reason.clone()]
+    }));
+    output.print(&json!({ "Principals": json.collect::<Vec<_>>() }), |out| table.write(out))
 }
 
 async fn explain(

@@ -17,7 +17,9 @@ use serde_json::value::RawValue;
 use serde_json::{Map, Value, json};
 use types::Plaintext;
 
-use super::{access, advice, block_on, connect, connect_for, replication, resource_policies, resume, rotation, watch};
+use super::{
+    access, advice, block_on, connect, connect_for, history, replication, resource_policies, resume, rotation, watch,
+};
 use crate::arguments::{PasswordArgs, SecretCommand, ValueArgs};
 use crate::failure::{Usage, with_hint};
 use crate::output::{Output, Table};
@@ -116,6 +118,16 @@ fn answer(command: SecretCommand, output: Output) -> Pin<Box<dyn Future<Output =
             }
             SecretCommand::Access { secret_id, since, connection } => {
                 access::access(&connect(&connection)?, &secret_id, since, output).await
+            }
+            SecretCommand::History { secret_id, connection } => {
+                history::list(&connect(&connection)?, secret_id, output).await
+            }
+            SecretCommand::Diff { secret_id, others, reveal, exit_code, connection } => {
+                let changes = history::changes(&connect(&connection)?, &secret_id, &others).await?;
+                history::print_changes(&changes, reveal, exit_code, output)
+            }
+            SecretCommand::Rollback { secret_id, to, label_only, connection } => {
+                history::roll_back(&connect(&connection)?, &secret_id, to, label_only, output).await
             }
             SecretCommand::Unused { days, connection } => access::unused(&connect(&connection)?, days, output).await,
             SecretCommand::Watch { secret_ids, prefixes, after, values, metadata, connection } => {

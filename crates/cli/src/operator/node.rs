@@ -426,6 +426,10 @@ fn configuration(
     writeln!(toml, "advertise = {}", text(&addresses.peer_advertise))?;
     writeln!(toml, "certificate = {}\nkey = {}", at("tls/node.pem"), at("tls/node.key"))?;
     writeln!(toml, "node_ca = {}", at("tls/node-ca.pem"))?;
+    // Nodes on other ports, or on loopback, may share a machine where 7402 is the port of the next one.
+    let (client, peer) = (addresses.client_listen, addresses.peer_listen);
+    let off = if (client.port(), peer.port()) == (7400, 7401) && !client.ip().is_loopback() { "" } else { "# " };
+    writeln!(toml, "\n{off}[console]\n{off}listen = {}", text(&SocketAddr::new(client.ip(), 7402)))?;
     if options.tuning == Tuning::Shared {
         writeln!(toml, "\n[storage]\nlog_segment_bytes = {SHARED_SEGMENT_BYTES}")?;
     }

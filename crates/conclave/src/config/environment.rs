@@ -7,9 +7,9 @@ use cli::failure::Usage;
 use toml::{Table, Value};
 
 const ENV_PREFIX: &str = "CONCLAVE_";
-const SECTIONS: [&str; 17] = [
+const SECTIONS: [&str; 18] = [
     "node", "cluster", "client", "peer", "keys", "tls", "raft", "storage", "audit", "limits", "reads", "rotation",
-    "oidc", "metrics", "notify", "usage", "log",
+    "oidc", "metrics", "console", "notify", "usage", "log",
 ];
 
 /// The variables that are text. Others are refused where they would replace a value.

@@ -92,6 +92,11 @@ impl DevCluster {
                 node::until_its_threads_are_gone(nodes[at].pid).await?;
             }
             let mut entry = entry(&self.layout, id, ports);
+            let own = self.remembered.ports.iter().flat_map(|ports| [ports.client_addr(), ports.peer_addr()]);
+            let taken: Vec<u16> =
+                own.chain(nodes.iter().filter_map(|node| node.console_addr)).map(|it| it.port()).collect();
+            entry.console_addr =
+                Some(super::options::console_addr(known.and_then(|at| nodes[at].console_addr), &taken)?);
             let child = node::spawn(&self.layout, &entry)?;
             entry.pid = child.id();
             match known {
@@ -218,6 +223,7 @@ fn entry(layout: &Layout, id: NodeId, ports: Ports) -> NodeEntry {
         pid: 0,
         client_addr: ports.client_addr().to_string(),
         peer_addr: ports.peer_addr().to_string(),
+        console_addr: None,
         data_dir: dir.join("data"),
         log: dir.join("server.log"),
     }

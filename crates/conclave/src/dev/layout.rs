@@ -1,6 +1,7 @@
 //! The directory of a dev cluster.
 
 use std::fs::{File, OpenOptions};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
@@ -19,6 +20,9 @@ pub(crate) struct NodeEntry {
     pub(crate) pid: u32,
     pub(crate) client_addr: String,
     pub(crate) peer_addr: String,
+    /// Absent for a node that a release without a console has started.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) console_addr: Option<SocketAddr>,
     pub(crate) data_dir: PathBuf,
     pub(crate) log: PathBuf,
 }

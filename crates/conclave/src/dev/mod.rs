@@ -109,8 +109,11 @@ async fn stop(cluster: DevCluster) -> anyhow::Result<()> {
 
 fn say_ready(cluster: &DevCluster) {
     let (dir, env) = (cluster.layout().dir().display(), path_text(&cluster.layout().env_file()));
+    let address = cluster.layout().read_nodes().unwrap_or_default().into_iter().find_map(|node| node.console_addr);
+    let console = address.map(|address| format!("console: http://{address} (`conclave console` signs you in)\n"));
+    let console = console.unwrap_or_default();
     let text = format!(
-        "ready: {} nodes, data in {dir}\nin another terminal: . {}\nthen, for example:   aws secretsmanager list-secrets\n",
+        "ready: {} nodes, data in {dir}\n{console}in another terminal: . {}\nthen, for example:   aws secretsmanager list-secrets\n",
         cluster.size(),
         quoted(&env)
     );

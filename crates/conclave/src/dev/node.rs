@@ -29,11 +29,16 @@ const LOG_TAIL_LINES: usize = 5;
 pub(crate) fn spawn(layout: &Layout, entry: &NodeEntry) -> anyhow::Result<Child> {
     let log = OpenOptions::new().create(true).append(true).open(&entry.log);
     let log = log.with_context(|| format!("cannot open {}", entry.log.display()))?;
+    // The file has no section for the console, so that an earlier release can still start the node.
+    let console = entry.console_addr.into_iter().flat_map(|address| {
+        [("CONCLAVE_CONSOLE_LISTEN", address.to_string()), ("CONCLAVE_CONSOLE_PLAIN_HTTP", "true".to_owned())]
+    });
     Command::new(std::env::current_exe().context("cannot find the own program")?)
         .args(["server", "--config"])
         .arg(layout.node_config(NodeId(entry.id)))
         // Databases that are tried out run here too.
         .env("CONCLAVE_ROTATION_ALLOW_LOOPBACK", "true")
+        .envs(console)
         .env_remove(DEV_SECRET_ACCESS_KEY)
         .stdin(Stdio::null())
         .stdout(log.try_clone()?)

@@ -182,20 +182,29 @@ fn ports(nodes: u64, base: Option<u16>) -> anyhow::Result<Vec<Ports>> {
 /// They are outside the range from which the system takes the ports of outgoing connections: while a node is down, one
 /// of those could get its port, and the node could not start again.
 fn free_ports(nodes: u64) -> anyhow::Result<Vec<Ports>> {
-    let range = listening_ports();
     let mut held = Vec::new();
     let mut draw = || -> anyhow::Result<u16> {
-        for _ in 0..PORT_ATTEMPTS {
-            let drawn = u16::from_le_bytes(key_service::random());
-            let port = range.start + drawn % (range.end - range.start);
-            if let Ok(listener) = TcpListener::bind((Ipv4Addr::LOCALHOST, port)) {
-                held.push(listener);
-                return Ok(port);
-            }
-        }
-        anyhow::bail!("no free port found in {range:?}; choose with --base-port")
+        let (port, listener) = first_free(drawn_ports())?;
+        held.push(listener);
+        Ok(port)
     };
     (0..nodes).map(|_| Ok(Ports { client: draw()?, peer: draw()? })).collect()
+}
+
+/// The address of a node's console: the one that it had, or else a free one that is not among the `taken` ports.
+pub(crate) fn console_addr(had: Option<SocketAddr>, taken: &[u16]) -> anyhow::Result<SocketAddr> {
+    let ports = had.map(|had| had.port()).into_iter().chain(drawn_ports().filter(|port| !taken.contains(port)));
+    Ok((Ipv4Addr::LOCALHOST, first_free(ports)?.0).into())
+}
+
+fn drawn_ports() -> impl Iterator<Item = u16> {
+    let range = listening_ports();
+    (0..PORT_ATTEMPTS).map(move |_| range.start + u16::from_le_bytes(key_service::random()) % (range.end - range.start))
+}
+
+fn first_free(mut ports: impl Iterator<Item = u16>) -> anyhow::Result<(u16, TcpListener)> {
+    let free = ports.find_map(|port| Some((port, TcpListener::bind((Ipv4Addr::LOCALHOST, port)).ok()?)));
+    free.ok_or_else(|| anyhow::anyhow!("no free port found in {:?}; choose with --base-port", listening_ports()))
 }
 
 /// The larger part of the unprivileged ports beside those of outgoing connections.

@@ -96,6 +96,15 @@ impl UsedPair {
         Self::read(KeyFiles { certificate, key, renewed: config.node.data_dir.join(RENEWED[1]) })
     }
 
+    /// Reads the pair of the console, if it has its own. The node never renews it.
+    ///
+    /// # Errors
+    /// As [`Self::of_clients`].
+    pub(super) fn of_console(config: &Config) -> anyhow::Result<Option<Self>> {
+        let paths = config.console.as_ref().and_then(|console| console.certificate.clone().zip(console.key.clone()));
+        paths.map(|(certificate, key)| Self::read(KeyFiles { certificate, key, renewed: PathBuf::new() })).transpose()
+    }
+
     fn read(files: KeyFiles) -> anyhow::Result<Self> {
         let configured = files.configured()?;
         let renewed = files.renewed(&configured);

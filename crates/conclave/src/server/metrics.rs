@@ -4,6 +4,7 @@
 //! counts    requests and syncs, counted as they happen
 //! sources   everything else, read from the parts of the node when it is asked for
 //! sheet     the figures of one answer
+//! load      a few of them over time, for the console
 //! ```
 //!
 //! Metrics are on the client port, or on a port of their own if the configuration has one. Nobody needs a credential
@@ -11,6 +12,7 @@
 //! `deploy/observability/README.md` lists them, and a test compares that list with a running node.
 
 mod counts;
+pub(super) mod load;
 mod sheet;
 mod sources;
 

@@ -43,7 +43,8 @@ const MOST_FILES: usize = 20_000;
 pub(super) fn look(config: &Config, args: &ServerArgs) -> anyhow::Result<Vec<String>> {
     let metrics = config.metrics.listen.map(|address| ("[metrics] listen", address));
     let ports = [("[client] listen", config.client.listen), ("[peer] listen", config.peer.listen)];
-    ports_must_differ(&ports.into_iter().chain(metrics).collect::<Vec<_>>())?;
+    let console = config.console.as_ref().map(|console| ("[console] listen", console.listen));
+    ports_must_differ(&ports.into_iter().chain(metrics).chain(console).collect::<Vec<_>>())?;
     let data_dir = &config.node.data_dir;
     let metadata = match fs::metadata(data_dir) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => bail!(
@@ -130,7 +131,7 @@ fn may_use(data_dir: &Path, path: &Path, access: Access, own: u32) -> anyhow::Re
 }
 
 /// The paths in the configuration.
-fn paths(config: &Config) -> [(&'static str, Option<&PathBuf>); 10] {
+fn paths(config: &Config) -> [(&'static str, Option<&PathBuf>); 12] {
     let (client, peer, keys) = (&config.client, &config.peer, &config.keys);
     [
         ("[node] data_dir", Some(&config.node.data_dir)),
@@ -141,6 +142,8 @@ fn paths(config: &Config) -> [(&'static str, Option<&PathBuf>); 10] {
         ("[peer] certificate", Some(&peer.certificate)),
         ("[peer] key", Some(&peer.key)),
         ("[peer] node_ca", Some(&peer.node_ca)),
+        ("[console] certificate", config.console.as_ref().and_then(|console| console.certificate.as_ref())),
+        ("[console] key", config.console.as_ref().and_then(|console| console.key.as_ref())),
         ("[keys] keyring", Some(&keys.keyring)),
         (KEYFILE, keys.keyfile.as_ref()),
     ]

@@ -27,6 +27,10 @@ pub(super) struct Tls {
     pub(super) client: Arc<ServerTls>,
     pub(super) peer: Arc<ServerTls>,
     pub(super) dialer: PeerDialer,
+    /// The configuration that has the console's certificate: one of its own, or that of the client port.
+    pub(super) console: Arc<ServerTls>,
+    /// The names in that certificate when the node started.
+    pub(super) console_hosts: Vec<String>,
 }
 
 /// The certificates and authorities that the configurations go by now.
@@ -35,6 +39,7 @@ pub(super) struct TlsFiles {
     tls: Tls,
     client: UsedPair,
     peer: UsedPair,
+    console: Option<UsedPair>,
     node_ca: AuthorityFile,
     client_ca: AuthorityFile,
     /// The authorities of clients that count.
@@ -87,8 +92,16 @@ impl TlsFiles {
         if let Err(error) = peers_file::read(&config.node.data_dir, &config.peer.dial).trust.give(&dialer) {
             tracing::warn!(%error, "the authorities of nodes that were written down cannot be used");
         }
-        let tls = Tls { client: client_tls, peer: Arc::new(dialer.server().context("[peer]")?), dialer };
-        Ok(Self { tls, client, peer, node_ca, client_ca, of_clients })
+        let console = UsedPair::of_console(config)?;
+        let own = console.as_ref().map(|own| client_port(&of_clients, own.pair())).transpose().context("[console]")?;
+        let tls = Tls {
+            console: own.map_or_else(|| client_tls.clone(), Arc::new),
+            console_hosts: pki::hosts(&console.as_ref().unwrap_or(&client).pair().certificate).unwrap_or_default(),
+            client: client_tls,
+            peer: Arc::new(dialer.server().context("[peer]")?),
+            dialer,
+        };
+        Ok(Self { tls, client, peer, console, node_ca, client_ca, of_clients })
     }
 
     pub(super) fn tls(&self) -> &Tls {
@@ -115,7 +128,13 @@ impl TlsFiles {
 
     /// Reads the files again and takes what is new and good. Answers what is not.
     pub(super) fn reload(&mut self, now: SystemTime) -> Vec<anyhow::Error> {
-        let taken = [self.reload_node_ca(), self.reload_client_ca(), self.reload_peer(now), self.reload_client(now)];
+        let taken = [
+            self.reload_node_ca(),
+            self.reload_client_ca(),
+            self.reload_peer(now),
+            self.reload_client(now),
+            self.reload_console(now),
+        ];
         taken.into_iter().filter_map(Result::err).collect()
     }
 
@@ -159,6 +178,18 @@ impl TlsFiles {
             self.tls.client.renew(&port);
             took(&pair.path);
             self.client.take(pair);
+        }
+        Ok(())
+    }
+
+    fn reload_console(&mut self, now: SystemTime) -> anyhow::Result<()> {
+        if let Some(used) = &mut self.console
+            && let Some(pair) = used.changed(now)?
+        {
+            let port = client_port(&self.of_clients, &pair).with_context(|| pair.path.display().to_string())?;
+            self.tls.console.renew(&port);
+            took(&pair.path);
+            used.take(pair);
         }
         Ok(())
     }

@@ -78,7 +78,7 @@ impl Fake {
         let credential = match &caller.credential {
             Credential::Certificate(uri) => uri.as_str(),
             Credential::Signature(check) => check.access_key_id().as_str(),
-            Credential::Nothing => "nothing",
+            Credential::Nothing | Credential::Console(_) => "nothing",
             other @ Credential::CertificateWithSession { .. } => panic!("{other:?}"),
         };
         self.seen.lock().unwrap().push(Seen {

@@ -15,7 +15,7 @@ pub(super) fn actions(service: &str) -> Option<&'static [&'static str]> {
 
 /// The services whose actions a cluster has.
 const SERVICES: &[&str] =
-    &["secretsmanager", "kms", "sts", "iam", "cloudtrail", "cloudwatch", "sns", "logs", "conclave"];
+    &["secretsmanager", "kms", "sts", "iam", "cloudtrail", "cloudwatch", "sns", "logs", "signin", "conclave"];
 
 /// Returns whether a cluster has actions of the service.
 pub(super) fn is_service(service: &str) -> bool {

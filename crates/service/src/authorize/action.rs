@@ -471,6 +471,26 @@ actions! {
     TestMetricFilter = "logs:TestMetricFilter";
     /// Reports usage and its cost.
     DescribeUsage = "conclave:DescribeUsage";
+    /// Gives a user a password.
+    CreateLoginProfile = "iam:CreateLoginProfile";
+    /// Tells whether a user has a password.
+    GetLoginProfile = "iam:GetLoginProfile";
+    /// Gives a user another password.
+    UpdateLoginProfile = "iam:UpdateLoginProfile";
+    /// Takes a user's password away.
+    DeleteLoginProfile = "iam:DeleteLoginProfile";
+    /// Changes the caller's own password.
+    ChangePassword = "iam:ChangePassword";
+    /// Makes a link that signs the caller in to the console.
+    CreateConsoleLink = "signin:CreateConsoleLink";
+    /// Signs in to the console.
+    ConsoleLogin = "signin:ConsoleLogin";
+    /// Signs out of the console.
+    ConsoleLogout = "signin:ConsoleLogout";
+    /// Tells the caller its own denials.
+    ExplainOwnAccess = "conclave:ExplainOwnAccess";
+    /// Lists the next windows of a schedule.
+    PreviewSchedule = "conclave:PreviewSchedule";
     /// Verifies the audit trail, and shows its anchors.
     DescribeAuditTrail = "conclave:DescribeAuditTrail";
     /// Shows what is left of a key that was destroyed.
@@ -541,8 +561,15 @@ impl Action {
     /// Returns whether the action administers the cluster, which only the account may do that the cluster was started
     /// with. The consistency of a read concerns its caller alone, and each account sees the rotators that it was given.
     pub(super) fn administers(self) -> bool {
-        let is_of_each_account =
-            matches!(self, Self::LeaseRead | Self::StaleRead | Self::ListRotators | Self::DescribeUsage);
+        let is_of_each_account = matches!(
+            self,
+            Self::LeaseRead
+                | Self::StaleRead
+                | Self::ListRotators
+                | Self::DescribeUsage
+                | Self::ExplainOwnAccess
+                | Self::PreviewSchedule
+        );
         self.name().starts_with("conclave:") && !is_of_each_account
     }
 

@@ -4,7 +4,7 @@
 //! A question is answered from the state at hand, as if another principal had made the request. The caller needs the
 //! permission to simulate, and the permission to read the policy of the object, since an answer quotes both.
 
-use policy::{Explanation, Layer, Layers, Outcome};
+use policy::{Context, Explanation, Layer, Layers, Outcome};
 use types::{ApiError, ErrorCode};
 
 use super::{
@@ -33,13 +33,7 @@ pub(crate) fn explain(
     }
     let arn = view.principal.arn();
     let subject = subject(&view.principal, &arn).ok_or(ErrorCode::InternalService)?;
-    let mut context = conditions::of(view, object);
-    // These keys belong to the caller that asks for the explanation.
-    context.remove("aws:SourceIp");
-    context.remove("aws:UserAgent");
-    if action == Action::GetSecretValue {
-        context.set("secretsmanager:VersionStage", "AWSCURRENT");
-    }
+    let mut context = shared_keys(view, action, object);
     for (key, values) in given {
         context.remove(key);
         context.set_many(key.as_str(), values.iter().map(String::as_str));
@@ -53,6 +47,18 @@ pub(crate) fn explain(
         return Ok(told(&by_policies, action));
     }
     Ok(told(&explain(&Layers { granted: true, ..layers }), action))
+}
+
+/// The condition keys that all requests of the view's principal have.
+pub(super) fn shared_keys<'v>(view: &'v View<'_>, action: Action, object: &'v Object<'v>) -> Context<'v> {
+    let mut context = conditions::of(view, object);
+    // These keys belong to the caller that asks.
+    context.remove("aws:SourceIp");
+    context.remove("aws:UserAgent");
+    if action == Action::GetSecretValue {
+        context.set("secretsmanager:VersionStage", "AWSCURRENT");
+    }
+    context
 }
 
 /// An answer on which no policy had a say.

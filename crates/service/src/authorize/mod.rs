@@ -17,6 +17,7 @@
 //!   window. The command names the secrets that give way, and `apply` answers Conflict if it finds other secrets there
 //!   or if their policies have changed.
 
+mod access;
 mod accounts;
 mod action;
 mod conditions;
@@ -36,6 +37,7 @@ use policy::{Context, Layers, Named, Policy, ResourceLayer, Rule, Subject, Subje
 use state::{Document, EncryptionKey, Grant, GrantUse, HeldPolicy, KeyManager, PrincipalPolicies, Secret};
 use types::{AccountId, ApiError, ErrorCode, Principal, Steps, Tag, limits};
 
+pub(crate) use access::{Terms, terms, terms_of_stranger};
 pub use action::Action;
 pub(crate) use conditions::Conditions;
 pub(crate) use explain::explain;

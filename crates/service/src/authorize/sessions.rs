@@ -17,6 +17,7 @@ use crate::shape::identity::{
 };
 
 const NEEDS_MFA: &str = "A session that was begun without an MFA code may not call IAM.";
+const NO_CONSOLE: &str = "A session that was begun without an MFA code may not sign in to the console.";
 const NOT_IN_SESSION: &str = "A session of GetSessionToken may call AssumeRole and GetCallerIdentity only of STS.";
 
 /// A role that a caller wants to assume.
@@ -89,7 +90,10 @@ pub(super) fn must_fit_session(view: &View<'_>, action: Action) -> Result<(), Ap
         return Ok(());
     };
     let text = match action.name().split_once(':') {
-        Some(("iam", _)) if session.mfa.is_none() => NEEDS_MFA,
+        // As on AWS, a person who has signed in to the console may call IAM.
+        Some(("iam", _)) if session.mfa.is_none() && session.console.is_none() => NEEDS_MFA,
+        // Otherwise a link would be the way around that rule.
+        Some(("signin", _)) if session.mfa.is_none() && session.console.is_none() => NO_CONSOLE,
         Some(("sts", "AssumeRole" | "GetCallerIdentity" | "TagSession" | "SetSourceIdentity")) => return Ok(()),
         Some(("sts", _)) => NOT_IN_SESSION,
         _ => return Ok(()),

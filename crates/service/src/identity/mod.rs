@@ -115,7 +115,7 @@ fn own_policy<'v>(view: &'v View<'_>, arn: &str) -> Result<&'v Arc<ManagedPolicy
 }
 
 /// The id of what a request is about.
-fn id_of(entity: &Entity, view: &View<'_>) -> Result<UniqueId, ApiError> {
+pub(crate) fn id_of(entity: &Entity, view: &View<'_>) -> Result<UniqueId, ApiError> {
     match entity {
         Entity::User(name) => user(view, name).map(|user| user.id),
         Entity::Group(name) => group(view, name).map(|group| group.id),

@@ -97,7 +97,8 @@ impl<R: Replicated + 'static> SecretStore<R> {
             }
             let planned = {
                 let view = self.view(&published, secret);
-                secrets::plan_value::<()>(secret, &self.token, &value, &[StagingLabel::Pending], &view).map_err(told)?
+                secrets::plan_value::<()>(secret, &self.token, &value, &[StagingLabel::Pending], None, &view)
+                    .map_err(told)?
             };
             let (command, is_all) = match planned {
                 Plan::Propose(command) => (command, true),

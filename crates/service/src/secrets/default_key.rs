@@ -127,7 +127,7 @@ pub(super) fn kms_key_id(key: &EncryptionKey, given: Option<&str>, namespace: &N
 }
 
 /// The key of a secret or a replica, in whatever state the key is; `None` if it does not exist.
-pub(super) fn key_of<'a>(secret: &Secret, state: &'a State) -> Option<&'a Arc<EncryptionKey>> {
+pub(crate) fn key_of<'a>(secret: &Secret, state: &'a State) -> Option<&'a Arc<EncryptionKey>> {
     match &secret.kms_key_id {
         None => default_key(&secret.namespace, state),
         Some(key) => customer_key(key, state),

@@ -27,6 +27,7 @@ pub(crate) use batch_get::BatchGetSecretValue;
 pub(crate) use create::CreateSecret;
 pub(crate) use date_orders::DateOrders;
 pub(crate) use default_key::DEFAULT_ALIAS;
+pub(crate) use default_key::key_of;
 pub(crate) use delete::DeleteSecret;
 pub(crate) use describe::{DescribeSecret, describe};
 pub(crate) use get::{GetSecretValue, value_of};
@@ -43,7 +44,7 @@ pub(crate) use resource_policies::{
 };
 pub(crate) use restore::RestoreSecret;
 pub(crate) use rotation::{CancelRotateSecret, RotateSecret, describe as describe_rotation};
-pub(crate) use rotation_progress::{DescribeRotation, RetryRotation, RollBackRotation};
+pub(crate) use rotation_progress::{DescribeRotation, RetryRotation, RollBackRotation, progress as rotation_progress};
 pub(crate) use tag::{TagResource, UntagResource};
 pub(crate) use update::UpdateSecret;
 pub(crate) use version_stage::UpdateSecretVersionStage;

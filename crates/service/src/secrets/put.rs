@@ -21,6 +21,7 @@ pub(crate) fn plan_value<T>(
     token: &VersionId,
     value: &SecretValue,
     stages: &[StagingLabel],
+    expected_current: Option<VersionId>,
     view: &View<'_>,
 ) -> Result<Plan<T>, ApiError> {
     let key = KeyOfSecret::of(secret, view)?.or_made(&secret.namespace, view);
@@ -35,6 +36,7 @@ pub(crate) fn plan_value<T>(
         token: token.clone(),
         value: seal(&keys, &of, value, view)?,
         stages: stages.to_vec(),
+        expected_current,
     })))
 }
 
@@ -77,7 +79,7 @@ impl Write for PutSecretValue {
     fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
         let secret = view.live_primary(&request.secret)?;
         let value = request.value.as_ref().map_err(ApiError::clone)?;
-        plan_value(secret, &request.token, value, &request.stages, view)
+        plan_value(secret, &request.token, value, &request.stages, request.expected_current.clone(), view)
     }
 
     fn output(applied: Applied, _: &Self::Request, _: &View<'_>) -> Option<Self::Output> {

@@ -169,7 +169,7 @@ fn nothing_left(secret: &Secret, view: &View<'_>) -> ApiError {
     ApiError::new(ErrorCode::InvalidRequest, format!("{NOTHING_LEFT}{}", lost.unwrap_or_default()))
 }
 
-fn progress(job: &RotationJob) -> RotationProgress {
+pub(crate) fn progress(job: &RotationJob) -> RotationProgress {
     RotationProgress {
         version_id: job.token.clone(),
         task: match job.task {

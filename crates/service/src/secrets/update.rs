@@ -38,7 +38,7 @@ impl Write for UpdateSecret {
         if view.state().is_replica(secret) {
             // Nothing else of a replica is its own.
             return match (asked, &request.description, &request.value) {
-                (Some(key), None, Ok(None)) => under_other_key(secret, key, view),
+                (Some(key), None, Ok(None)) if request.expected_current.is_none() => under_other_key(secret, key, view),
                 _ => Err(not_on_a_replica()),
             };
         }
@@ -83,6 +83,7 @@ impl Write for UpdateSecret {
                 _ => None,
             },
             rewrap,
+            expected_current: request.expected_current.clone(),
         })))
     }
 

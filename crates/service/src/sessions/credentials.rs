@@ -6,7 +6,7 @@ use key_service::Barrier;
 use state::{Lineage, PolicyRef};
 use types::{AccessKeyId, AccountId, ApiError, ErrorCode, Plaintext, Tag, Timestamp, limits};
 
-use super::{Claims, Federation, Holder, Session, seal};
+use super::{Claims, Federation, Holder, Purpose, Session, seal};
 use crate::api::sessions::Credentials;
 use crate::caller::Credential;
 use crate::shape::identity::draw_secret;
@@ -98,12 +98,15 @@ fn certificate(beginning: &Beginning<'_>) -> Option<Arc<str>> {
         Credential::Signature(check) => {
             Session::open(beginning.barrier, beginning.lineage, check.session_token()?)?.claims.certificate
         }
+        Credential::Console(cookie) => {
+            Session::open_ticket(beginning.barrier, beginning.lineage, Purpose::Cookie, cookie)?.claims.certificate
+        }
         credential => credential.certificate().map(Arc::from),
     }
 }
 
 /// An id of AWS's form, from which the account can be read: five bytes of its number and five drawn ones.
-fn draw_id(account: AccountId) -> Result<AccessKeyId, ApiError> {
+pub(super) fn draw_id(account: AccountId) -> Result<AccessKeyId, ApiError> {
     let [_, _, _, number @ ..] = account.number().to_be_bytes();
     let drawn = key_service::random::<5>();
     let bits = number.into_iter().chain(drawn).fold(0_u128, |bits, byte| bits << 8 | u128::from(byte));

@@ -18,6 +18,7 @@ pub mod fuzz;
 pub(crate) mod mfa;
 pub(crate) mod picture;
 mod sts;
+mod ticket;
 pub(crate) mod web_identity;
 
 use std::fmt;
@@ -35,6 +36,7 @@ use crate::opened::Opened;
 pub(crate) use claims::{Claims, Federation, Holder};
 pub(crate) use credentials::{Begun, SessionAsked, begin};
 pub(crate) use sts::{AssumeRole, GetAccessKeyInfo, GetCallerIdentity, GetSessionToken};
+pub(crate) use ticket::{ConsoleTerms, Person, Purpose};
 
 /// The beginning of every token.
 const PREFIX: &str = "v1.";
@@ -45,6 +47,8 @@ const SESSION_POLICY: &str = "session policy";
 pub(crate) struct Session {
     claims: Claims,
     policy: Option<Arc<Policy>>,
+    /// The further terms of a session of the console.
+    pub(crate) console: Option<ConsoleTerms>,
 }
 
 impl std::ops::Deref for Session {
@@ -69,9 +73,12 @@ impl Session {
         }
         let sealed = URL_SAFE_NO_PAD.decode(token.strip_prefix(PREFIX)?).ok()?;
         let opened = barrier.open(SealedKind::SessionToken, name_of(lineage.as_ref()), &sealed).ok()?;
-        let claims = Claims::decode(&opened)?;
+        Self::of(Claims::decode(&opened)?, None)
+    }
+
+    fn of(claims: Claims, console: Option<ConsoleTerms>) -> Option<Self> {
         let policy = claims.policy.as_deref().map(|text| Policy::parse(text, Kind::Identity)).transpose().ok()?;
-        Some(Self { claims, policy: policy.map(Arc::new) })
+        Some(Self { claims, policy: policy.map(Arc::new), console })
     }
 
     /// The principal of the session on a state; `None` if the holder is gone, or the session was revoked.
@@ -125,7 +132,7 @@ impl Session {
     }
 
     pub(crate) fn has_ended(&self, now: Timestamp) -> bool {
-        now >= self.claims.ends
+        now >= self.claims.ends || self.console.is_some_and(|terms| now >= terms.idle_ends)
     }
 }
 

@@ -87,6 +87,8 @@ pub(crate) struct PutSecretValueRequest {
     pub(crate) value: Result<SecretValue, ApiError>,
     /// Never empty, each once: AWSCURRENT where the request names none.
     pub(crate) stages: Vec<StagingLabel>,
+    /// The version that must be AWSCURRENT.
+    pub(crate) expected_current: Option<VersionId>,
 }
 
 /// DescribeSecret, parsed.
@@ -132,6 +134,8 @@ pub(crate) struct UpdateSecretRequest {
     pub(crate) kms_key_id: Option<String>,
     /// A new value, or what is wrong with the two members for it, which is said only of a secret that exists.
     pub(crate) value: Result<Option<SecretValue>, ApiError>,
+    /// The version that must be AWSCURRENT.
+    pub(crate) expected_current: Option<VersionId>,
 }
 
 /// UpdateSecretVersionStage, parsed. Which of the two versions must be there depends on where the label is.

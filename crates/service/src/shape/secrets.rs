@@ -83,13 +83,14 @@ pub(crate) fn put_secret_value(
     check_value_lengths(&mut constraints, input.secret_string.as_ref(), input.secret_binary.as_ref());
     let stages = take_stages(&mut constraints, input.version_stages);
     check_rotation_token(&mut constraints, input.rotation_token.as_ref());
+    let expected_current = take_expected(&mut constraints, input.expected_current_version_id.as_deref());
     constraints.finish()?;
 
     let secret = target(secret_id, namespace)?;
     let token = token.ok_or(ApiError::new(ErrorCode::InvalidRequest, NO_TOKEN))?;
     let value = one_value(input.secret_string, input.secret_binary)
         .and_then(|value| value.ok_or(ApiError::new(ErrorCode::InvalidRequest, NO_VALUE)));
-    Ok(PutSecretValueRequest { secret, token, value, stages })
+    Ok(PutSecretValueRequest { secret, token, value, stages, expected_current })
 }
 
 /// Parses DescribeSecret.
@@ -128,12 +129,24 @@ pub(crate) fn update_secret(input: UpdateSecretInput, namespace: &Namespace) -> 
     let description = constraints.text("description", input.description, 0..=limits::DESCRIPTION_CHARS);
     let kms_key_id = constraints.text("kmsKeyId", input.kms_key_id, 0..=limits::KMS_KEY_ID_CHARS);
     check_value_lengths(&mut constraints, input.secret_string.as_ref(), input.secret_binary.as_ref());
+    let expected_current = take_expected(&mut constraints, input.expected_current_version_id.as_deref());
     constraints.finish()?;
 
     let secret = target(secret_id, namespace)?;
     let token = token.ok_or(ApiError::new(ErrorCode::InvalidRequest, NO_TOKEN))?;
     let value = one_value(input.secret_string, input.secret_binary);
-    Ok(UpdateSecretRequest { secret, token, description: description.map(Into::into), kms_key_id, value })
+    Ok(UpdateSecretRequest {
+        secret,
+        token,
+        description: description.map(Into::into),
+        kms_key_id,
+        value,
+        expected_current,
+    })
+}
+
+fn take_expected(constraints: &mut Constraints, id: Option<&str>) -> Option<VersionId> {
+    constraints.parsed("expectedCurrentVersionId", id, 32..=64, VersionId::parse)
 }
 
 /// Parses UpdateSecretVersionStage.

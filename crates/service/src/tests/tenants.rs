@@ -582,8 +582,15 @@ async fn only_the_first_account_administers_the_cluster() {
         for action in Action::ALL.iter().filter(|action| action.name().starts_with("conclave:")) {
             // The consistency of one's own reads is no administration, and neither is a look at one's own rotators
             // or usage.
-            let is_of_each_account =
-                matches!(action, Action::LeaseRead | Action::StaleRead | Action::ListRotators | Action::DescribeUsage);
+            let is_of_each_account = matches!(
+                action,
+                Action::LeaseRead
+                    | Action::StaleRead
+                    | Action::ListRotators
+                    | Action::DescribeUsage
+                    | Action::ExplainOwnAccess
+                    | Action::PreviewSchedule
+            );
             let is_let = is_let || is_of_each_account;
             assert_eq!(authorize(&view, *action, &request, &mut None).is_ok(), is_let, "{action:?}");
         }

@@ -69,8 +69,6 @@ async fn a_thing_that_there_never_is_answers_as_on_aws_without_any() {
     for (operation, named, expected) in [
         ("ListInstanceProfilesForRole", &[("RoleName", "nobody")][..], "The role with name nobody cannot be found."),
         ("ListSigningCertificates", &[("UserName", "nobody")], "The user with name nobody cannot be found."),
-        ("GetLoginProfile", &[("UserName", "nobody")], "The user with name nobody cannot be found."),
-        ("GetLoginProfile", &[("UserName", "ann")], "Login Profile for User ann cannot be found."),
         ("GetInstanceProfile", &[("InstanceProfileName", "web")], "Instance Profile web cannot be found."),
         ("GetAccountPasswordPolicy", &[], "The Password Policy with domain name 123456789012 cannot be found."),
     ] {

@@ -43,6 +43,7 @@ impl State {
         room -= self.destroy_keys_of(index, account.id, room);
         room -= self.purge_identities_of(account.id, room);
         room -= self.purge_monitoring_of(account.id, room);
+        room -= self.purge_passwords_of(account.id, room);
         let state = if room > 0 { AccountState::Purged } else { AccountState::Purging };
         if state == AccountState::Purged {
             self.purge_root_of(account.id);

@@ -6,6 +6,7 @@
 //! whether a device rests after too many failures.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use types::{AccountId, Tag, Timestamp, UniqueId, limits};
 
@@ -102,14 +103,15 @@ impl MfaDevice {
     /// The device after one more wrong code: from the fifth one on it rests, twice as long each time.
     fn failed(&self, now: Timestamp) -> Self {
         let failures = self.failures.saturating_add(1);
-        let rest = failures.checked_sub(limits::FREE_MFA_FAILURES).map_or(0, |doublings| {
-            let longest = limits::LONGEST_MFA_REST;
-            let rest = limits::FIRST_MFA_REST.saturating_mul(1 << doublings.min(16)).min(longest);
-            u64::try_from(rest.as_millis()).unwrap_or(u64::MAX)
-        });
-        let rests_until = Timestamp::from_millis(now.as_millis().saturating_add(rest));
-        Self { failures, rests_until, ..self.clone() }
+        Self { failures, rests_until: now.plus(rest_after(failures)), ..self.clone() }
     }
+}
+
+/// Time for which no code or password is taken after so many wrong ones.
+pub(crate) fn rest_after(failures: u32) -> Duration {
+    failures.checked_sub(limits::FREE_MFA_FAILURES).map_or(Duration::ZERO, |doublings| {
+        limits::FIRST_MFA_REST.saturating_mul(1 << doublings.min(16)).min(limits::LONGEST_MFA_REST)
+    })
 }
 
 impl State {

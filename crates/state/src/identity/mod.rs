@@ -37,6 +37,7 @@ pub use cluster::Cluster;
 pub use command::{ChangeIdentity, IdentityApplied, IdentityChange, NewGroup, NewPolicy, NewRole, NewUser};
 pub use document::Document;
 pub use group::Group;
+pub(crate) use mfa::rest_after;
 pub use mfa::{EnabledFor, MfaChange, MfaDevice, NewMfaDevice};
 pub use oidc_provider::{OidcProvider, ProviderFacts, TokenReview};
 pub use permissions::{HeldPolicy, InlinePolicy, Permissions, PolicyRef};

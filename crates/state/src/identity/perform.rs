@@ -139,6 +139,10 @@ impl State {
         if self.mfa_devices_of(*id).next().is_some() {
             return Err(IdentityRefusal::MustDeactivateMfaDevices.into());
         }
+        if self.login_profile(id).is_some() {
+            let text = "Cannot delete entity, must delete login profile first.";
+            return Err(types::ApiError::new(types::ErrorCode::DeleteConflict, text).into());
+        }
         self.must_have_nothing(id, &user.permissions)?;
         self.identities.remove_user(id);
         Ok(())

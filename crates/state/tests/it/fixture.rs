@@ -187,6 +187,7 @@ impl Node {
             token: token(version),
             value: sealed(value, ValueKind::String, self.seal()),
             stages: labels(stages),
+            expected_current: None,
         }
     }
 
@@ -214,6 +215,7 @@ impl Node {
             key_alias: None,
             value: value.map(|value| sealed(value, ValueKind::String, self.seal())),
             rewrap: None,
+            expected_current: None,
         }
     }
 

@@ -288,8 +288,13 @@ impl World {
             Step::Put { secret, token: number, value, stages } => {
                 let target = self.target(secret);
                 let value = self.value(value);
-                let command =
-                    PutSecretValue { target, token: token(&number.to_string()), value, stages: labels(stages) };
+                let command = PutSecretValue {
+                    target,
+                    token: token(&number.to_string()),
+                    value,
+                    stages: labels(stages),
+                    expected_current: None,
+                };
                 self.apply(self.envelope(Command::PutSecretValue(command)));
             }
             Step::Delete { secret, force } => {
@@ -305,6 +310,7 @@ impl World {
                     key_alias: None,
                     value: value.map(|value| self.value(value)),
                     rewrap: None,
+                    expected_current: None,
                 };
                 self.apply(self.envelope(Command::UpdateSecret(command)));
             }
@@ -635,7 +641,10 @@ impl World {
                         continue;
                     };
                     let filled = entry.version.value.is_none().then(|| kept.version.value.clone()).flatten();
+                    // The writer of the first value is the author, and the first level keeps no authors.
+                    let may_have_other_author = filled.is_some() || self.one.level() == Level::FIRST;
                     let expected = Version {
+                        author: if may_have_other_author { &kept.version } else { &entry.version }.author.clone(),
                         value: entry.version.value.clone().or(filled),
                         sealed_under: kept.version.sealed_under.clone(),
                         ..(*entry.version).clone()

@@ -108,6 +108,7 @@ fn a_replica_refuses_writes() {
             token: token("2"),
             value: sealed("w", ValueKind::String, 9),
             stages: Vec::new(),
+            expected_current: None,
         }),
         Command::DeleteSecret(DeleteSecret { target: arn.clone(), mode: DeleteMode::Force }),
         Command::RestoreSecret(state::RestoreSecret { target: arn.clone() }),
@@ -235,6 +236,7 @@ fn a_promoted_replica_stands_alone_with_all_that_is_wrapped_for_it() {
         token: token("7"),
         value: sealed("mine", ValueKind::String, 77),
         stages: crate::fixture::labels("AWSCURRENT"),
+        expected_current: None,
     };
     node.run(Command::PutSecretValue(put)).unwrap();
     let promoted = secret(&node, WEST, "a");

@@ -206,6 +206,7 @@ impl History {
             token: self.token(),
             value: self.value(bytes),
             stages: vec![StagingLabel::Current],
+            expected_current: None,
         })
     }
 

@@ -240,8 +240,9 @@ fn replica() -> impl Strategy<Value = Replica> {
 }
 
 fn put_secret_value() -> impl Strategy<Value = PutSecretValue> {
-    (arn(), version_id(), sealed_value(), vec(label(), 0..4))
-        .prop_map(|(target, token, value, stages)| PutSecretValue { target, token, value, stages })
+    (arn(), version_id(), sealed_value(), vec(label(), 0..4)).prop_map(|(target, token, value, stages)| {
+        PutSecretValue { target, token, value, stages, expected_current: None }
+    })
 }
 
 fn delete_secret() -> impl Strategy<Value = DeleteSecret> {
@@ -260,6 +261,7 @@ fn update_secret() -> impl Strategy<Value = UpdateSecret> {
             key_alias,
             value,
             rewrap,
+            expected_current: None,
         },
     )
 }
@@ -599,8 +601,9 @@ fn secret_record() -> impl Strategy<Value = SecretRecord> {
 }
 
 fn version() -> impl Strategy<Value = Version> {
-    (any::<u64>(), version_id(), timestamp(), option::of(sealed_value()), option::of(arn()))
-        .prop_map(|(part, id, created, value, sealed_under)| Version { part, id, created, value, sealed_under })
+    (any::<u64>(), version_id(), timestamp(), option::of(sealed_value()), option::of(arn())).prop_map(
+        |(part, id, created, value, sealed_under)| Version { part, id, created, value, sealed_under, author: None },
+    )
 }
 
 fn proposal_result() -> impl Strategy<Value = ProposalResult> {

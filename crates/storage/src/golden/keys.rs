@@ -54,6 +54,7 @@ pub(super) fn key_commands() -> Vec<(&'static str, Command)> {
         key_alias: None,
         value: None,
         rewrap: Some(VersionWraps { by: to, versions: vec![rewrapped] }),
+        expected_current: None,
     };
     let by_alias =
         UpdateSecret { key_alias: Some(alias_name()), value: Some(replicated_value()), rewrap: None, ..update.clone() };

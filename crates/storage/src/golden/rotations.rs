@@ -64,9 +64,8 @@ fn rotator(tls_mode: Option<TlsMode>) -> Record {
     }))
 }
 
-pub(super) fn records() -> Vec<(&'static str, RecordKey, Record)> {
-    let key = |kind, id| RecordKey { kind, id, part: 0 };
-    let under_way = RotationJob {
+pub(super) fn under_way() -> RotationJob {
+    RotationJob {
         secret: SecretUid(9),
         token: version_id('d'),
         request: None,
@@ -84,7 +83,12 @@ pub(super) fn records() -> Vec<(&'static str, RecordKey, Record)> {
             reason: "the database does not answer".into(),
         }),
         ended: None,
-    };
+    }
+}
+
+pub(super) fn records() -> Vec<(&'static str, RecordKey, Record)> {
+    let key = |kind, id| RecordKey { kind, id, part: 0 };
+    let under_way = under_way();
     let ended = RotationJob { ended: Some((at(6), RotationResult::Failed)), ..under_way.clone() };
     vec![
         ("rotator", key(RecordKind::Rotator, 30), rotator(None)),

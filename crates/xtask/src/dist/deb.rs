@@ -62,7 +62,7 @@ fn fill(tree: &Path, program: &Path) -> Result<()> {
     }
     // Links between the pages need their folders.
     Step::new("pages", "sh")
-        .args(["-c", "cp --parents README.md deploy/*.md deploy/observability/* proto/*.md \"$0\""])
+        .args(["-c", "cp --parents README.md deploy/*.md deploy/*.png deploy/observability/* proto/*.md \"$0\""])
         .args([tree.join("usr/share/doc/conclave")])
         .run()
 }

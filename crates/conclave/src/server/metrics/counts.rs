@@ -2,6 +2,7 @@
 //!
 //! Labels come from the program's own tables of operations and errors, so no caller can add a series of its choice.
 
+use prometheus::core::Collector;
 use prometheus::{Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, Opts};
 use service::{Ending, Record, Recorder, RotationEvent, TracingRecorder};
 use types::{ErrorCode, GrpcStatus};
@@ -20,6 +21,14 @@ pub(in crate::server) struct Counts {
     denied: IntCounter,
     unauthenticated: IntCounter,
     syncs: Histogram,
+}
+
+/// Sums since the start. A pair is a count and its seconds.
+#[derive(Clone, Copy)]
+pub(super) struct Totals {
+    pub(super) requests: (u64, f64),
+    pub(super) refusals: u64,
+    pub(super) syncs: (u64, f64),
 }
 
 impl Counts {
@@ -51,6 +60,16 @@ impl Counts {
         sheet.add(Ok(self.syncs.clone()));
         for sum in [&self.failed, &self.denied, &self.unauthenticated] {
             sheet.add(Ok(sum.clone()));
+        }
+    }
+
+    pub(super) fn totals(&self) -> Totals {
+        let families = self.durations.collect();
+        let times = families.iter().flat_map(|family| family.get_metric()).map(|series| series.get_histogram());
+        Totals {
+            requests: times.fold((0, 0.0), |sum, one| (sum.0 + one.get_sample_count(), sum.1 + one.get_sample_sum())),
+            refusals: self.failed.get() + self.denied.get() + self.unauthenticated.get(),
+            syncs: (self.syncs.get_sample_count(), self.syncs.get_sample_sum()),
         }
     }
 

@@ -11,6 +11,7 @@ mod explain;
 mod facts;
 mod groups;
 mod inline;
+mod login_profiles;
 mod managed;
 mod mfa_devices;
 mod oidc_providers;
@@ -46,6 +47,7 @@ pub(crate) use inline::{
     get_role_policy, get_user_policy, list_group_policies, list_role_policies, list_user_policies, put_group_policy,
     put_role_policy, put_user_policy,
 };
+pub(crate) use login_profiles::{PasswordAsked, on_login_profile};
 pub(crate) use managed::{
     AttachedAsked, ListedAttachments, ListedHolders, ListedPolicies, NewPolicyAsked, NewVersion, Usage, VersionAsked,
     attach_group_policy, attach_role_policy, attach_user_policy, create_policy, create_policy_version, delete_policy,

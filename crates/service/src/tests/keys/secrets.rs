@@ -183,6 +183,7 @@ async fn a_value_that_meets_a_change_of_the_secrets_key_is_sealed_again_under_th
             key_alias: None,
             value: None,
             rewrap: None,
+            expected_current: None,
         };
         replication.commit(state::Command::UpdateSecret(command)).unwrap();
     });

@@ -6,9 +6,11 @@
 use types::{ApiError, Plaintext};
 
 use super::Things;
+use crate::api::console::{DescribeSecretHistoryInput, ExplainOwnAccessInput, ListAllowedPrincipalsInput};
 use crate::api::identity::*;
 use crate::api::keys;
 use crate::api::keys::*;
+use crate::api::login_profiles::{DeleteLoginProfileInput, GetLoginProfileInput};
 use crate::api::monitoring::{
     self, DeleteAlarmsInput, DisableAlarmActionsInput, EnableAlarmActionsInput, SetAlarmStateInput,
 };
@@ -29,7 +31,7 @@ use crate::api::{
 use crate::caller::Caller;
 use crate::door::UseCase;
 use crate::tests::world::{World, token};
-use crate::{identity as i, keys as k, monitoring as m, secrets as s, sessions};
+use crate::{console as c, identity as i, keys as k, monitoring as m, secrets as s, sessions};
 
 /// Operations that name nothing of another account, or that no tenant may do in any case.
 pub(super) const NAMELESS: &[&str] = &[
@@ -75,6 +77,8 @@ pub(super) const NAMELESS: &[&str] = &[
     "logs:DescribeMetricFilters",
     "logs:DeleteMetricFilter",
     "logs:TestMetricFilter",
+    "signin:CreateConsoleLink",
+    "conclave:PreviewSchedule",
     "conclave:DescribeUsage",
     "conclave:DescribeAuditTrail",
     "conclave:DescribeCluster",
@@ -171,6 +175,7 @@ const TOKEN: Of<String> = |_| token("first");
 const VALUE: Of<Plaintext> = |_| Plaintext::copy_from(b"v");
 const INLINE: Of<String> = |_| "inline".to_owned();
 const GET_VALUE: Of<String> = |_| "secretsmanager:GetSecretValue".to_owned();
+const SECRET_ACTIONS: Of<Vec<String>> = |things| vec![GET_VALUE(things), "secretsmanager:DeleteSecret".to_owned()];
 const DECRYPT: Of<String> = |_| "kms:Decrypt".to_owned();
 const ASSUME: Of<String> = |_| "sts:AssumeRole".to_owned();
 const YES: Of<bool> = |_| true;
@@ -376,6 +381,12 @@ matrix! {
     write i::RevokeUserSessions: RevokeUserSessionsInput { user_name: USER };
     write sessions::AssumeRole: AssumeRoleInput { role_arn: ROLE_ARN, role_session_name: INLINE };
     read sessions::GetAccessKeyInfo: GetAccessKeyInfoInput { access_key_id: ACCESS_KEY };
+
+    read c::GetLoginProfile: GetLoginProfileInput { user_name: USER } made;
+    write c::DeleteLoginProfile: DeleteLoginProfileInput { user_name: USER };
+    read c::DescribeSecretHistory: DescribeSecretHistoryInput { secret_id: SECRET } made;
+    read c::ListAllowedPrincipals: ListAllowedPrincipalsInput { secret_id: SECRET } made;
+    read c::ExplainOwnAccess: ExplainOwnAccessInput { secret_id: SECRET, action_names: SECRET_ACTIONS };
 
     write m::SetAlarmState: SetAlarmStateInput { alarm_name: ALARM, state_value: |_| "OK".to_owned(), state_reason: INLINE };
     write m::EnableAlarmActions: EnableAlarmActionsInput { alarm_names: ALARMS };

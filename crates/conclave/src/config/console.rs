@@ -1,0 +1,55 @@
+//! The section `[console]`.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use anyhow::ensure;
+use serde::Deserialize;
+use service::SessionTimes;
+
+/// The web console. Without this section the node has none.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Console {
+    pub(crate) listen: SocketAddr,
+    /// Names by which browsers may ask for it, beside those in its certificate. Links have the first one.
+    #[serde(default)]
+    pub(crate) hosts: Vec<String>,
+    /// With `key`; `None` for those of the client port.
+    pub(crate) certificate: Option<PathBuf>,
+    pub(crate) key: Option<PathBuf>,
+    session_hours: Option<u64>,
+    idle_minutes: Option<u64>,
+    /// True if browsers are told to use HTTPS for all ports of the host.
+    #[serde(default)]
+    pub(crate) hsts: bool,
+    /// True if it is served without TLS, which is allowed on loopback alone.
+    #[serde(default)]
+    pub(crate) plain_http: bool,
+}
+
+impl Console {
+    pub(crate) fn times(&self) -> SessionTimes {
+        SessionTimes {
+            whole: Duration::from_secs(self.session_hours.unwrap_or(8) * 60 * 60),
+            idle: Duration::from_secs(self.idle_minutes.unwrap_or(30) * 60),
+        }
+    }
+
+    pub(super) fn check(&self) -> anyhow::Result<()> {
+        ensure!(self.certificate.is_some() == self.key.is_some(), "[console]: certificate and key, or neither");
+        ensure!(self.session_hours.is_none_or(|hours| (1..=36).contains(&hours)), "[console] session_hours: 1 to 36");
+        ensure!(self.idle_minutes.is_none_or(|idle| (10..=2160).contains(&idle)), "[console] idle_minutes: 10 to 2160");
+        let is_host = |host: &String| {
+            host.parse::<std::net::IpAddr>().is_ok()
+                || !host.is_empty() && host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._*".contains(&byte))
+        };
+        ensure!(self.hosts.iter().all(is_host), "[console] hosts: names or addresses, without a scheme or a port");
+        ensure!(
+            !self.plain_http || self.listen.ip().is_loopback() && self.certificate.is_none() && !self.hsts,
+            "[console] plain_http: only with a loopback address in listen, and without certificate and hsts"
+        );
+        Ok(())
+    }
+}

@@ -1,0 +1,54 @@
+//! The stylesheet and the script. Their addresses have the hash of their content, so browsers keep them for good.
+
+use std::sync::LazyLock;
+
+use axum::response::{IntoResponse, Response};
+use http::header::{CACHE_CONTROL, CONTENT_TYPE};
+use sha2::{Digest, Sha256};
+
+const STYLE: &str = include_str!("../assets/console.css");
+const SCRIPT: &str = include_str!("../assets/console.js");
+
+static FOLDER: LazyLock<String> =
+    LazyLock::new(|| format!("/assets/{}", hex::encode(&Sha256::digest([STYLE, SCRIPT].concat())[..8])));
+
+/// The path that `console.css` and `console.js` are under.
+pub(crate) fn folder() -> &'static str {
+    &FOLDER
+}
+
+/// The file of a path, if it is one of these.
+pub(crate) fn answer(path: &str) -> Option<Response> {
+    let (media_type, content) = match path.strip_prefix(folder())? {
+        "/console.css" => ("text/css; charset=utf-8", STYLE),
+        "/console.js" => ("text/javascript; charset=utf-8", SCRIPT),
+        _ => return None,
+    };
+    Some(([(CONTENT_TYPE, media_type), (CACHE_CONTROL, "max-age=31536000, immutable")], content).into_response())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    #[test]
+    fn the_script_is_small() {
+        assert!(super::SCRIPT.len() <= 16 << 10);
+    }
+
+    #[test]
+    fn no_template_lets_a_text_become_markup() {
+        let templates = fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/templates")).unwrap();
+        for path in templates.map(|entry| entry.unwrap().path()) {
+            assert_eq!(path.extension().unwrap(), "html", "only these are escaped");
+            let text = fs::read_to_string(&path).unwrap().replace("<script src=", "");
+            for forbidden in ["|safe", "| safe", "<script", "<style", "style=", " onclick", " onload", " onsubmit"] {
+                assert!(!text.contains(forbidden), "{} has {forbidden}", path.display());
+            }
+            for tag in text.split('<').skip(1).filter_map(|rest| rest.split_once('>')).map(|(tag, _)| tag) {
+                let is_quoted = |at: usize| tag[..at].matches('"').count() % 2 == 1;
+                assert!(tag.match_indices("={{").all(|(at, _)| is_quoted(at)), "{}: <{tag}>", path.display());
+            }
+        }
+    }
+}

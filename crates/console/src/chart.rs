@@ -1,0 +1,41 @@
+//! Charts: one figure over time, as the points of a line in SVG.
+
+use crate::doc::Doc;
+
+/// The box of the line, as the template's `viewBox` has it.
+const WIDTH: f64 = 300.0;
+const HEIGHT: f64 = 80.0;
+
+pub(crate) struct Chart {
+    pub(crate) title: &'static str,
+    /// The member of a sample.
+    pub(crate) figure: &'static str,
+    /// The attribute `points`.
+    pub(crate) points: String,
+    pub(crate) last: f64,
+    pub(crate) peak: f64,
+    /// The value at the upper edge. The lower edge is 0.
+    pub(crate) top: f64,
+}
+
+impl Chart {
+    /// The chart of a figure. The samples fill its width, each at its time.
+    pub(crate) fn of(title: &'static str, figure: &'static str, samples: &[Doc]) -> Self {
+        let time = |sample: &Doc| sample["Time"].moment().unwrap_or_default().as_millis() as f64;
+        let (start, end) = (samples.first().map_or(0.0, time), samples.last().map_or(0.0, time));
+        let peak = samples.iter().map(|sample| sample[figure].number()).fold(0.0, f64::max);
+        let top = if figure.ends_with("Percent") { 100.0 } else { round_above(peak) };
+        let point = |sample: &Doc| {
+            let x = WIDTH * (time(sample) - start) / (end - start).max(1.0);
+            format!("{x:.1},{:.1}", HEIGHT * (1.0 - sample[figure].number() / top))
+        };
+        let points = samples.iter().map(point).collect::<Vec<_>>().join(" ");
+        Self { title, figure, points, last: samples.last().map_or(0.0, |last| last[figure].number()), peak, top }
+    }
+}
+
+/// The least of 1, 2, 5, 10, 20, 50 and so on that is not below a value.
+fn round_above(value: f64) -> f64 {
+    let rounds = (0..15).flat_map(|power| [1.0, 2.0, 5.0].map(|digit| digit * 10_f64.powi(power)));
+    rounds.into_iter().find(|round| *round >= value).unwrap_or(value)
+}

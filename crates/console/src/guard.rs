@@ -1,0 +1,77 @@
+//! The rules that every request and every answer pass.
+//!
+//! A cookie is sent to all ports of its host, and `SameSite` does not tell them apart. So a form counts only if the
+//! browser says that it comes from this very origin. A page of a stranger's name that resolves to this node is refused
+//! by its `Host`.
+
+use axum::extract::Request;
+use axum::response::{IntoResponse, Response};
+use http::header::{CACHE_CONTROL, HOST, ORIGIN, STRICT_TRANSPORT_SECURITY};
+use http::uri::Authority;
+use http::{HeaderMap, HeaderValue, Method, StatusCode};
+
+use crate::Settings;
+
+const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; \
+                      form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
+/// With `no-referrer` a browser would send forms with `Origin: null`, so each page widens it to its own origin.
+const HEADERS: [(&str, &str); 5] = [
+    ("content-security-policy", POLICY),
+    ("x-content-type-options", "nosniff"),
+    ("cross-origin-opener-policy", "same-origin"),
+    ("cross-origin-resource-policy", "same-origin"),
+    ("referrer-policy", "no-referrer"),
+];
+
+/// The answer to a request that no page may see.
+pub(crate) fn refusal(settings: &Settings, request: &Request) -> Option<Response> {
+    let header = |name: &str| request.headers().get(name).and_then(|value| value.to_str().ok());
+    let authority = request.uri().authority().cloned().or_else(|| header(HOST.as_str())?.parse::<Authority>().ok());
+    let Some(authority) = authority.filter(|authority| is_own(&settings.hosts, authority.host())) else {
+        let text = "This is not a name of the console. An operator can add it to `hosts` in the section [console].\n";
+        return Some((StatusCode::MISDIRECTED_REQUEST, text).into_response());
+    };
+    let origin = format!("{}://{authority}", if settings.is_https { "https" } else { "http" });
+    let is_own_form = header("sec-fetch-site") == Some("same-origin") && header(ORIGIN.as_str()) == Some(&origin);
+    match *request.method() {
+        Method::GET | Method::HEAD => None,
+        Method::POST if is_own_form => None,
+        Method::POST => {
+            Some((StatusCode::FORBIDDEN, "The form is not one of this console. Nothing was changed.\n").into_response())
+        }
+        _ => Some(StatusCode::METHOD_NOT_ALLOWED.into_response()),
+    }
+}
+
+fn is_own(hosts: &[String], given: &str) -> bool {
+    let given = given.trim_matches(['[', ']']);
+    hosts.iter().any(|host| match host.strip_prefix("*.") {
+        Some(domain) => given.split_once('.').is_some_and(|(_, rest)| rest.eq_ignore_ascii_case(domain)),
+        None => host.eq_ignore_ascii_case(given),
+    })
+}
+
+/// Adds the headers that every answer has.
+pub(crate) fn protect(settings: &Settings, headers: &mut HeaderMap) {
+    for (name, value) in HEADERS {
+        headers.insert(name, HeaderValue::from_static(value));
+    }
+    headers.entry(CACHE_CONTROL).or_insert(HeaderValue::from_static("no-store"));
+    if settings.has_hsts {
+        headers.insert(STRICT_TRANSPORT_SECURITY, HeaderValue::from_static("max-age=31536000"));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn only_listed_hosts_are_the_consoles_own() {
+        let hosts = ["secrets.example.com", "*.corp.example", "::1"].map(str::to_owned);
+        for own in ["Secrets.Example.com", "a.corp.example", "[::1]"] {
+            assert!(super::is_own(&hosts, own), "{own}");
+        }
+        for other in ["secrets.example.com.evil.example", "corp.example", "a.b.corp.example", ""] {
+            assert!(!super::is_own(&hosts, other), "{other}");
+        }
+    }
+}

@@ -1,0 +1,25 @@
+//! The accounts of tenants.
+
+use api::accounts::{CreateAccountInput, ListAccountsInput};
+use askama::Template;
+use axum::response::Response;
+use types::ApiError;
+
+use super::grant::new_key;
+use crate::doc::Doc;
+use crate::visit::{Visit, ask};
+
+#[derive(Template)]
+#[template(path = "accounts.html")]
+struct Page<'a> {
+    visit: &'a Visit<'a>,
+    listed: Doc,
+}
+
+pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    visit.show(&Page { visit, listed: ask!(visit, ListAccountsInput { marker: visit.query.some("after") })? })
+}
+
+pub(super) async fn act(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    new_key(visit, &ask!(visit, CreateAccountInput { name: visit.form.get("name").trim() })?, None, "/accounts")
+}

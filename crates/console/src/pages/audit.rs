@@ -1,0 +1,76 @@
+//! Searches in the audit trail.
+
+use std::time::Duration;
+
+use api::audit::{LookupAttributeInput, SearchEventsInput};
+use askama::Template;
+use axum::response::Response;
+use serde_json::Value;
+use types::shell::quoted;
+use types::{ApiError, Timestamp};
+
+use crate::doc::Doc;
+use crate::visit::{Visit, ask, input};
+
+/// Parameters with the attributes that they stand for, and the options of `conclave audit lookup`.
+const ATTRIBUTES: [(&str, &str, &str); 3] =
+    [("user", "Username", "--user"), ("secret", "ResourceName", "--resource"), ("event", "EventName", "--event")];
+
+#[derive(Template)]
+#[template(path = "audit.html")]
+struct Page<'a> {
+    visit: &'a Visit<'a>,
+    /// Each event with its record.
+    events: Vec<(&'a Doc, Value)>,
+    next: &'a Doc,
+}
+
+impl Page<'_> {
+    fn text<'v>(record: &'v Value, member: &str) -> &'v str {
+        record[member].as_str().unwrap_or_default()
+    }
+
+    /// The object of an event: the name that the request gave, or else the end of its ARN.
+    fn object<'v>(event: &'v Doc, record: &'v Value) -> &'v str {
+        let given = ["secretId", "name"].into_iter().find_map(|member| record["requestParameters"][member].as_str());
+        let arn =
+            event["Resources"].list().first().and_then(|first| first["ResourceName"].text().splitn(6, ':').last());
+        given.or(arn).unwrap_or_default()
+    }
+
+    fn command(&self) -> String {
+        let option = |(name, _, option): (&str, &str, &str)| {
+            Some(format!(" {option} {}", quoted(&self.visit.query.some(name)?)))
+        };
+        format!(
+            "conclave audit lookup{}",
+            ATTRIBUTES.into_iter().chain([("outcome", "", "--error")]).filter_map(option).collect::<String>()
+        )
+    }
+}
+
+pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let query = &visit.query;
+    let attribute = |(name, key, _): (&str, &str, &str)| {
+        Some(input!(LookupAttributeInput { attribute_key: key, attribute_value: query.some(name)? }))
+    };
+    let found = ask!(
+        visit,
+        SearchEventsInput {
+            lookup_attributes: ATTRIBUTES.into_iter().filter_map(attribute).collect::<Vec<_>>(),
+            error_code: query.some("outcome"),
+            start_time: day(query.get("from")),
+            end_time: day(query.get("until")).map(|day| day.plus(Duration::from_secs(24 * 60 * 60 - 1))),
+            next_token: query.some("after"),
+        }
+    )?;
+    let record = |event: &Doc| serde_json::from_str(event["CloudTrailEvent"].text()).unwrap_or_default();
+    let events = found["Events"].list().iter().map(|event| (event, record(event))).collect();
+    visit.show(&Page { visit, events, next: &found["NextToken"] })
+}
+
+/// The start of a day that is written like 2026-12-24.
+fn day(text: &str) -> Option<Timestamp> {
+    let start: jiff::Timestamp = format!("{text}T00:00:00Z").parse().ok()?;
+    u64::try_from(start.as_millisecond()).ok().map(Timestamp::from_millis)
+}

@@ -1,0 +1,83 @@
+//! The members of the cluster, and the load of this node. The page works without a quorum.
+
+use api::cluster::{ListQuotasInput, StatusInput, TransferLeaderInput};
+use api::console::DescribeNodeLoadInput;
+use askama::Template;
+use axum::response::Response;
+use types::ApiError;
+
+use crate::chart::Chart;
+use crate::doc::Doc;
+use crate::visit::{Visit, ask, ask_for_part, unknown_action};
+
+const FIGURES: [(&str, &str); 6] = [
+    ("Requests/s", "Requests"),
+    ("Denied or failed requests/s", "Refusals"),
+    ("Mean latency (ms)", "RequestMs"),
+    ("Raft entries/s", "LogEntries"),
+    ("Disk sync (ms)", "SyncMs"),
+    ("Disk used (%)", "DiskPercent"),
+];
+
+#[derive(Template)]
+#[template(path = "cluster.html")]
+struct Page<'a> {
+    visit: &'a Visit<'a>,
+    status: Doc,
+    hours: i64,
+    load: Doc,
+    charts: Vec<Chart>,
+    quotas: Doc,
+}
+
+/// The nodes that answer and are not sealed.
+fn serving(status: &Doc) -> impl Iterator<Item = &Doc> {
+    status["Nodes"]
+        .list()
+        .iter()
+        .map(|node| &node["Facts"])
+        .filter(|facts| facts.is_there() && !facts["Sealed"].is_there())
+}
+
+fn has_quorum(status: &Doc) -> bool {
+    serving(status).any(|facts| facts["Quorum"].is_there())
+}
+
+impl Page<'_> {
+    /// The health of the cluster: a class of the stylesheet, and a sentence.
+    fn health(&self) -> (&'static str, String) {
+        let is_learner = |facts: &Doc| facts["Role"].text() == "learner";
+        let nodes = self.status["Nodes"].list();
+        let voters = nodes.iter().filter(|node| !is_learner(&node["Facts"])).count();
+        let spare = serving(&self.status).filter(|facts| !is_learner(facts)).count().saturating_sub(voters / 2 + 1);
+        let serve = format!("{} of {} nodes are healthy.", serving(&self.status).count(), nodes.len());
+        match spare {
+            _ if !has_quorum(&self.status) => {
+                ("bad", format!("{serve} There is no quorum: no secret can be read or written."))
+            }
+            0 => ("warn", format!("{serve} One more node failure will stop the cluster.")),
+            _ => ("good", format!("{serve} The cluster can lose {spare} more.")),
+        }
+    }
+
+    fn behind(&self, facts: &Doc) -> u64 {
+        serving(&self.status)
+            .map(|facts| facts["Applied"].whole())
+            .max()
+            .unwrap_or(0)
+            .saturating_sub(facts["Applied"].whole())
+    }
+}
+
+pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let hours = visit.query.get("hours").parse().ok().filter(|hours| [1, 6, 24].contains(hours)).unwrap_or(1);
+    let (status, load) = (ask!(visit, StatusInput {})?, ask_for_part!(visit, DescribeNodeLoadInput { hours: hours })?);
+    let quotas = if has_quorum(&status) { ask_for_part!(visit, ListQuotasInput {})? } else { Doc::Absent };
+    let charts = FIGURES.map(|(title, figure)| Chart::of(title, figure, load["Samples"].list())).into();
+    visit.show(&Page { visit, status, hours, load, charts, quotas })
+}
+
+pub(super) async fn act(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let node = visit.form.get("leader").parse::<i64>().map_err(|_| unknown_action())?;
+    ask!(visit, TransferLeaderInput { id: node }).map(|_| visit.back("saved"))
+}

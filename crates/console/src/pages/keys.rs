@@ -1,0 +1,126 @@
+//! The keys of a region, and the page of one.
+
+use api::console::SearchSecretsInput;
+use api::keys::{
+    CancelKeyDeletionInput, CreateAliasInput, CreateKeyInput, DescribeKeyInput, DisableKeyInput,
+    DisableKeyRotationInput, EnableKeyInput, EnableKeyRotationInput, GetKeyPolicyInput, GetKeyRotationStatusInput,
+    ListAliasesInput, ListGrantsInput, ListKeysInput, PutKeyPolicyInput, RotateKeyOnDemandInput,
+    ScheduleKeyDeletionInput,
+};
+use askama::Template;
+use axum::response::Response;
+use types::{AliasName, ApiError, ErrorCode};
+
+use crate::doc::Doc;
+use crate::visit::{Visit, after, ask, ask_for_part, go, refused, unknown_action};
+
+const PAGE: i64 = 25;
+
+#[derive(Template)]
+#[template(path = "keys.html")]
+struct All<'a> {
+    visit: &'a Visit<'a>,
+    /// Each key's id, description and aliases.
+    keys: Vec<(String, Doc, String)>,
+    next: Doc,
+}
+
+#[derive(Template)]
+#[template(path = "key.html")]
+struct One<'a> {
+    visit: &'a Visit<'a>,
+    key: Doc,
+    aliases: String,
+    rotation: Doc,
+    policy: Doc,
+    grants: Doc,
+    secrets: Doc,
+}
+
+async fn aliases_of(visit: &Visit<'_>, id: &str) -> Result<String, ApiError> {
+    let found = ask_for_part!(visit, ListAliasesInput { key_id: id })?;
+    Ok(found["Aliases"].list().iter().map(|alias| alias["AliasName"].text()).collect::<Vec<_>>().join(", "))
+}
+
+pub(super) async fn show_all(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let (listed, mut keys) =
+        (ask!(visit, ListKeysInput { limit: PAGE, marker: visit.query.some("after") })?, Vec::new());
+    for id in listed["Keys"].list().iter().map(|key| key["KeyId"].to_string()) {
+        let described = ask_for_part!(visit, DescribeKeyInput { key_id: id.as_str() })?["KeyMetadata"].clone();
+        let aliases = aliases_of(visit, &id).await?;
+        keys.push((id, described, aliases));
+    }
+    visit.show(&All { visit, keys, next: listed["NextMarker"].clone() })
+}
+
+pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let key = ask!(visit, DescribeKeyInput { key_id: visit.name() })?["KeyMetadata"].clone();
+    let id = key["KeyId"].to_string();
+    let page = One {
+        visit,
+        key,
+        aliases: aliases_of(visit, &id).await?,
+        rotation: ask_for_part!(visit, GetKeyRotationStatusInput { key_id: id.as_str() })?,
+        policy: ask_for_part!(visit, GetKeyPolicyInput { key_id: id.as_str() })?,
+        grants: ask_for_part!(visit, ListGrantsInput { key_id: id.as_str(), limit: 100 })?,
+        secrets: ask_for_part!(visit, SearchSecretsInput { kms_key_id: id.as_str(), max_results: 1 })?,
+    };
+    visit.show(&page)
+}
+
+/// The name of an alias, which may have been typed without `alias/`.
+pub(super) fn alias(typed: &str) -> Result<String, ApiError> {
+    let name = format!("alias/{}", typed.trim_start_matches("alias/"));
+    let is_own = AliasName::parse(&name).is_ok() && !name.starts_with("alias/aws/");
+    if is_own {
+        Ok(name)
+    } else {
+        Err(refused("An alias has letters, digits and / _ -, and does not begin with aws/."))
+    }
+}
+
+/// Makes a key with an alias that is free, and returns its id.
+pub(super) async fn create(visit: &Visit<'_>, alias: &str, description: Option<String>) -> Result<String, ApiError> {
+    match ask!(visit, DescribeKeyInput { key_id: alias }) {
+        Err(error) if error.code == ErrorCode::NotFound => {}
+        Err(error) => return Err(error),
+        Ok(_) => return Err(refused("A key with this alias already exists.")),
+    }
+    let id = ask!(visit, CreateKeyInput { description: description })?["KeyMetadata"]["KeyId"].to_string();
+    let named = ask!(visit, CreateAliasInput { alias_name: alias, target_key_id: id.as_str() });
+    named.map_err(|error| after(&format!("The key {id} was created without its alias"), &error))?;
+    Ok(id)
+}
+
+pub(super) async fn act(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let (form, id) = (&visit.form, visit.name());
+    match visit.action() {
+        "create" => {
+            let alias = alias(form.get("alias").trim())?;
+            let id = create(visit, &alias, form.some("description")).await?;
+            return Ok(go(&format!("/{}/key?name={id}", visit.region), "made"));
+        }
+        "enable" => ask!(visit, EnableKeyInput { key_id: id }),
+        "disable" => ask!(visit, DisableKeyInput { key_id: id }),
+        "rotate-yearly" => ask!(visit, EnableKeyRotationInput { key_id: id }),
+        "rotate-never" => ask!(visit, DisableKeyRotationInput { key_id: id }),
+        "rotate" => ask!(visit, RotateKeyOnDemandInput { key_id: id }),
+        "policy" => {
+            visit.must_be_based_on(&ask!(visit, GetKeyPolicyInput { key_id: id })?["Policy"])?;
+            ask!(visit, PutKeyPolicyInput { key_id: id, policy: form.lines("policy").as_str() })
+        }
+        "keep" => ask!(visit, CancelKeyDeletionInput { key_id: id }),
+        "delete" if form.get("confirm").trim() != "delete" => {
+            Err(refused("Type “delete” to confirm. Nothing was deleted."))
+        }
+        "delete" => ask!(
+            visit,
+            ScheduleKeyDeletionInput {
+                key_id: id,
+                pending_window_in_days: form.get("days").parse::<i64>().unwrap_or(0)
+            }
+        ),
+        _ => Err(unknown_action()),
+    }?;
+    Ok(visit.back("saved"))
+}

@@ -1,0 +1,163 @@
+//! The pages by their paths.
+//!
+//! Each page has `show`, and `act` for its forms. An action that is done sends the browser on, so that a reload repeats
+//! nothing. One that is refused is shown on its page.
+
+mod access;
+mod accounts;
+mod audit;
+mod cluster;
+mod grant;
+mod keys;
+mod managed;
+mod me;
+mod people;
+mod person;
+mod rotation;
+mod secret;
+mod secrets;
+mod sign_in;
+mod store;
+mod usage;
+mod value;
+
+use axum::body::Body;
+use axum::extract::Request;
+use axum::response::{IntoResponse, Redirect, Response};
+use http::request::Parts;
+use http::{Method, StatusCode};
+use service::{Service, UseCases};
+use types::{ApiError, ErrorCode};
+
+use crate::fields::{Fields, query};
+use crate::frame::{Plain, shown, status_of};
+use crate::visit::{Visit, caller, cookie, form, is_signed_out, unknown_action, with_cookie};
+use crate::{Console, Settings, assets};
+
+/// Bytes of a form: a value and a policy, with each of their bytes in three.
+const FORM_BYTES: usize = 512 << 10;
+const SEALED: &str = "The node is sealed, or still starts. `conclave operator seal-status` says why, and `conclave operator \
+                      unseal` opens it.";
+
+pub(crate) async fn answer(console: &Console, request: Request) -> Response {
+    let (head, body) = request.into_parts();
+    if let Some(asset) = assets::answer(head.uri.path()) {
+        return asset;
+    }
+    let Some(service) = console.service.get() else {
+        return shown(StatusCode::SERVICE_UNAVAILABLE, &Plain { title: "Sealed", text: SEALED, reloads: false });
+    };
+    let result = match head.uri.path() {
+        "/sign-in" => sign_in::answer(&console.settings, service, &head, body).await,
+        _ => visited(&console.settings, service, &head, body).await,
+    };
+    result.unwrap_or_else(|error| match is_signed_out(&error) {
+        true => signed_out(&head),
+        false => shown(
+            status_of(&error),
+            &Plain { title: "The console cannot answer", text: &error.message, reloads: false },
+        ),
+    })
+}
+
+fn signed_out(head: &Parts) -> Response {
+    let is_get = head.method != Method::POST;
+    // A link on another site arrives without the cookie. The same request from this page has it.
+    if is_get && cookie(head).is_none() && head.headers.get("sec-fetch-site").is_some_and(|site| site == "cross-site") {
+        return shown(
+            StatusCode::OK,
+            &Plain { title: "One moment", text: "The console looks for your session.", reloads: true },
+        );
+    }
+    let next = head
+        .uri
+        .path_and_query()
+        .map(http::uri::PathAndQuery::as_str)
+        .filter(|next| !["/", "/sign-out"].contains(next));
+    let url = next.map_or_else(|| "/sign-in".to_owned(), |next| format!("/sign-in?{}", query([("next", next)])));
+    Redirect::to(&url).into_response()
+}
+
+async fn visited(settings: &Settings, service: &Service, head: &Parts, body: Body) -> Result<Response, ApiError> {
+    let query = Fields::parse(head.uri.query().unwrap_or_default().as_bytes()).ok_or(ErrorCode::RequestTooLarge)?;
+    let path = head.uri.path().trim_start_matches('/');
+    let (named, page) = path.split_once('/').map_or((None, path), |(region, page)| (Some(region), page));
+    let served = |name: &str| service.regions().iter().find(|region| region.as_str() == name);
+    let region =
+        served(named.unwrap_or(query.get("region"))).or(service.regions().first()).ok_or(ErrorCode::InternalService)?;
+    let visitor = service.visitor(&caller(head, region.clone()), settings.times).await?;
+    let form = if head.method == Method::POST { form(service, body, FORM_BYTES).await? } else { Fields::default() };
+    let mut visit = Visit { settings, service, head, region: region.clone(), visitor, query, form, failure: None };
+
+    let page =
+        if named.is_none_or(|named| served(named).is_some()) { (named.is_some(), page) } else { (false, "unknown") };
+    let result = match visit.is_post() {
+        true => act(&visit, page).await,
+        false => show(&visit, page).await,
+    };
+    let result = match result {
+        Err(error) if visit.is_post() && !is_signed_out(&error) => {
+            visit.failure = Some(error);
+            show(&visit, page).await
+        }
+        result => result,
+    };
+    let response =
+        result.or_else(|error| if is_signed_out(&error) { Err(error) } else { Ok(failed(&visit, &error)) })?;
+    Ok(match &visit.visitor.renewed {
+        Some(renewed) => with_cookie(response, Some(renewed)),
+        None => response,
+    })
+}
+
+fn failed(visit: &Visit<'_>, error: &ApiError) -> Response {
+    let title = match status_of(error) {
+        StatusCode::FORBIDDEN => "Access denied",
+        StatusCode::NOT_FOUND => "Not found",
+        _ => "The page cannot be shown",
+    };
+    visit.notice(status_of(error), title, &error.message, ("Back to secrets", "/"))
+}
+
+/// A page: true if its path begins with a region, and its name.
+type Page<'a> = (bool, &'a str);
+
+async fn show(visit: &Visit<'_>, page: Page<'_>) -> Result<Response, ApiError> {
+    match page {
+        (_, "") | (false, "sign-out") => Ok(Redirect::to(&visit.url_in(&visit.region, "secrets")).into_response()),
+        (true, "secrets") => Box::pin(secrets::show(visit)).await,
+        (true, "store") => Box::pin(store::show(visit)).await,
+        (true, "name-check") => Box::pin(store::check_name(visit)).await,
+        (true, "schedule-check") => Box::pin(rotation::check_schedule(visit)).await,
+        (true, "secret") => Box::pin(secret::show(visit)).await,
+        (true, "keys") => Box::pin(keys::show_all(visit)).await,
+        (true, "key") => Box::pin(keys::show(visit)).await,
+        (true, "rotators") => Box::pin(rotation::show_rotators(visit)).await,
+        (true, "grant") => Box::pin(grant::show(visit)).await,
+        (false, "people") => Box::pin(people::show(visit)).await,
+        (false, "person") => Box::pin(person::show(visit)).await,
+        (false, "me") => Box::pin(me::show(visit)).await,
+        (false, "cluster") => Box::pin(cluster::show(visit)).await,
+        (false, "audit") => Box::pin(audit::show(visit)).await,
+        (false, "usage") => Box::pin(usage::show(visit)).await,
+        (false, "accounts") => Box::pin(accounts::show(visit)).await,
+        _ => Err(ApiError::new(ErrorCode::NotFound, "The console has no such page.")),
+    }
+}
+
+async fn act(visit: &Visit<'_>, page: Page<'_>) -> Result<Response, ApiError> {
+    match page {
+        (true, "secrets") => Box::pin(secrets::act(visit)).await,
+        (true, "store") => Box::pin(store::act(visit)).await,
+        (true, "secret") => Box::pin(secret::act(visit)).await,
+        (true, "keys" | "key") => Box::pin(keys::act(visit)).await,
+        (true, "grant") => Box::pin(grant::act(visit)).await,
+        (false, "people") => Box::pin(people::act(visit)).await,
+        (false, "person") => Box::pin(person::act(visit)).await,
+        (false, "me") => Box::pin(me::act(visit)).await,
+        (false, "sign-out") => Box::pin(me::sign_out(visit)).await,
+        (false, "cluster") => Box::pin(cluster::act(visit)).await,
+        (false, "accounts") => Box::pin(accounts::act(visit)).await,
+        _ => Err(unknown_action()),
+    }
+}

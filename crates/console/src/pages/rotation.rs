@@ -1,0 +1,166 @@
+//! The rotation of a secret, and the rotators of a region.
+
+use api::console::{DescribeSecretHistoryInput, PreviewScheduleInput};
+use api::rotations::{ListRotatorsInput, RetryRotationInput, RollBackRotationInput, TestRotatorInput};
+use api::secrets::{CancelRotateSecretInput, RotateSecretInput, RotationRulesInput};
+use askama::Template;
+use axum::response::Response;
+use http::StatusCode;
+use types::ApiError;
+
+use super::secret::Head;
+use crate::doc::Doc;
+use crate::frame::shown;
+use crate::visit::{Visit, ask, ask_for_part, input, new_token, refused, unknown_action};
+
+const STEPS: [&str; 4] = ["createSecret", "setSecret", "testSecret", "finishSecret"];
+
+#[derive(Template)]
+#[template(path = "secret_rotation.html")]
+struct Page<'a> {
+    visit: &'a Visit<'a>,
+    head: Head,
+    history: Doc,
+    rotators: Doc,
+    token: String,
+}
+
+/// A step on the line of time.
+struct Step {
+    name: &'static str,
+    /// `done`, `failed`, `running` or `waiting`.
+    state: &'static str,
+    text: String,
+}
+
+/// Returns whether a rotation has failed, or is under way after a failed try.
+pub(super) fn has_failed(rotation: &Doc) -> bool {
+    if rotation["Ended"].is_there() { rotation["Result"].text() == "failed" } else { rotation["Failures"].whole() > 0 }
+}
+
+impl Page<'_> {
+    /// The state of a rotation: a class of the stylesheet, and a word.
+    fn state(rotation: &Doc) -> (&'static str, &str) {
+        match (rotation["Result"].text(), has_failed(rotation)) {
+            ("", true) => ("warn", "retrying"),
+            ("", false) => ("", "in progress"),
+            (result, true) => ("bad", result),
+            (result @ "succeeded", _) => ("good", result),
+            (result, _) => ("", result),
+        }
+    }
+
+    /// Returns whether a version has AWSPENDING and is not the current one: only such a rotation can go on or back.
+    fn is_unfinished(&self) -> bool {
+        let mut stages = self.history["Versions"].list().iter().map(|version| &version["VersionStages"]);
+        stages.any(|stages| stages.has("AWSPENDING") && !stages.has("AWSCURRENT"))
+    }
+
+    fn steps(rotation: &Doc) -> Vec<Step> {
+        let step = |name: &'static str| {
+            let done = rotation["Done"].list().iter().find(|done| done["Step"].text() == name);
+            let failure = Some(&rotation["LastFailure"]).filter(|failure| failure["Step"].text() == name);
+            let (state, text) = match (done, failure) {
+                (Some(done), _) => ("done", done["At"].second()),
+                (None, Some(failure)) => ("failed", failure["Reason"].to_string()),
+                (None, None) if rotation["Step"].text() == name && !rotation["Ended"].is_there() => {
+                    ("running", String::new())
+                }
+                (None, None) => ("waiting", String::new()),
+            };
+            Step { name, state, text }
+        };
+        STEPS.map(step).into()
+    }
+
+    /// A field as it was typed, or else as the secret has it.
+    fn field(&self, name: &str) -> String {
+        let (secret, rules) = (&self.head.secret, &self.head.secret["RotationRules"]);
+        match name {
+            _ if self.visit.action() == "configure" => self.visit.form.get(name).to_owned(),
+            "rotator" => secret["RotationLambdaARN"].to_string(),
+            "window" => rules["Duration"].to_string(),
+            _ if rules["ScheduleExpression"].is_there() => rules["ScheduleExpression"].to_string(),
+            _ if rules.is_there() => format!("rate({} days)", rules["AutomaticallyAfterDays"]),
+            _ => String::new(),
+        }
+    }
+}
+
+pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let (head, rotators) = (Head::of(visit, "rotation").await?, ask_for_part!(visit, ListRotatorsInput {})?);
+    let history = ask_for_part!(visit, DescribeSecretHistoryInput { secret_id: visit.name() })?;
+    visit.show(&Page { visit, head, history, rotators, token: new_token() })
+}
+
+pub(super) async fn act(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let (name, token) = (visit.name(), visit.form.get("token"));
+    match visit.action() {
+        "configure" => return configure(visit, name, token.to_owned()).await.map(|_| visit.back("saved")),
+        "cancel" => return ask!(visit, CancelRotateSecretInput { secret_id: name }).map(|_| visit.back("saved")),
+        "try" => {
+            let rotator = visit.form.get("rotator").rsplit(':').next().unwrap_or_default();
+            let tried = ask!(visit, TestRotatorInput { name: rotator, secret_id: name })?;
+            if tried["Failure"].is_there() {
+                return Err(refused(format!("The connection test failed: {}", tried["Failure"])));
+            }
+            let back = format!("{}&tab=rotation", visit.secret_url(name));
+            return Ok(visit.notice(
+                StatusCode::OK,
+                "The connection works",
+                "The rotator logged in with the current value.",
+                ("Back to the secret", &back),
+            ));
+        }
+        "rotate" => ask!(visit, RotateSecretInput { secret_id: name, client_request_token: token }),
+        "retry" => ask!(visit, RetryRotationInput { secret_id: name }),
+        "go-back" => ask!(visit, RollBackRotationInput { secret_id: name }),
+        _ => Err(unknown_action()),
+    }?;
+    Ok(visit.back("started"))
+}
+
+/// Has a secret rotated by the fields of the macro `rotation` in `parts.html`.
+pub(super) async fn configure(visit: &Visit<'_>, name: &str, token: String) -> Result<Doc, ApiError> {
+    let form = &visit.form;
+    ask!(
+        visit,
+        RotateSecretInput {
+            secret_id: name,
+            client_request_token: token,
+            rotation_lambda_arn: form.some("rotator"),
+            rotation_rules: input!(RotationRulesInput {
+                schedule_expression: form.get("schedule").trim(),
+                duration: form.some("window")
+            }),
+            rotate_immediately: form.has("immediately"),
+        }
+    )
+}
+
+/// The answer to a schedule while it is typed.
+#[derive(Template)]
+#[template(path = "schedule_check.html")]
+struct ScheduleCheck {
+    preview: Doc,
+}
+
+pub(super) async fn check_schedule(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let query = &visit.query;
+    let preview = ask_for_part!(
+        visit,
+        PreviewScheduleInput { schedule_expression: query.get("schedule").trim(), duration: query.some("window") }
+    )?;
+    Ok(shown(StatusCode::OK, &ScheduleCheck { preview }))
+}
+
+#[derive(Template)]
+#[template(path = "rotators.html")]
+struct Rotators<'a> {
+    visit: &'a Visit<'a>,
+    rotators: Doc,
+}
+
+pub(super) async fn show_rotators(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    visit.show(&Rotators { visit, rotators: ask!(visit, ListRotatorsInput {})? })
+}

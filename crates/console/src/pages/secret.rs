@@ -1,0 +1,174 @@
+//! The page of a secret: its head, its tabs, and the tab with tags, replicas and deletion.
+
+use api::console::{DescribeSecretHistoryInput, ExplainOwnAccessInput};
+use api::secrets::{
+    DeleteSecretInput, DescribeSecretInput, RemoveRegionsFromReplicationInput, ReplicaRegionInput,
+    ReplicateSecretToRegionsInput, RestoreSecretInput, StopReplicationToReplicaInput, TagInput, TagResourceInput,
+    UntagResourceInput, UpdateSecretInput,
+};
+use askama::Template;
+use axum::response::Response;
+use service::UseCases;
+use types::ApiError;
+
+use super::{access, rotation, value};
+use crate::doc::Doc;
+use crate::visit::{Visit, ask, ask_for_part, input, new_token, refused, unknown_action};
+
+const TABS: [(&str, &str); 5] = [
+    ("value", "Value"),
+    ("versions", "Versions"),
+    ("rotation", "Rotation"),
+    ("access", "Access"),
+    ("more", "Settings"),
+];
+/// The actions of the buttons on all tabs.
+const ACTIONS: [&str; 10] = [
+    "GetSecretValue",
+    "PutSecretValue",
+    "UpdateSecret",
+    "UpdateSecretVersionStage",
+    "RotateSecret",
+    "PutResourcePolicy",
+    "TagResource",
+    "ReplicateSecretToRegions",
+    "DeleteSecret",
+    "RestoreSecret",
+];
+
+/// The secret as all its tabs show it.
+pub(super) struct Head {
+    pub(super) secret: Doc,
+    pub(super) tab: &'static str,
+    /// True if the last rotation has failed, or has a step that fails.
+    pub(super) is_failing: bool,
+    denials: Doc,
+}
+
+impl Head {
+    pub(super) async fn of(visit: &Visit<'_>, tab: &'static str) -> Result<Self, ApiError> {
+        let secret = ask!(visit, DescribeSecretInput { secret_id: visit.name() })?["Secret"].clone();
+        let actions = ACTIONS.map(|action| format!("secretsmanager:{action}")).to_vec();
+        let denials =
+            ask_for_part!(visit, ExplainOwnAccessInput { secret_id: visit.name(), action_names: actions })?["Denials"]
+                .clone();
+        let history = match secret["RotationEnabled"].is_there() {
+            true => ask_for_part!(visit, DescribeSecretHistoryInput { secret_id: visit.name() })?,
+            false => Doc::Absent,
+        };
+        let is_failing = history["Rotations"].list().first().is_some_and(rotation::has_failed);
+        Ok(Self { secret, tab, is_failing, denials })
+    }
+
+    /// The message with which an action would be denied; empty if it would not.
+    pub(super) fn denial(&self, action: &str) -> &str {
+        self.denials[format!("secretsmanager:{action}").as_str()].text()
+    }
+
+    pub(super) const fn tabs() -> [(&'static str, &'static str); 5] {
+        TABS
+    }
+
+    /// The region of the primary, if this is a replica.
+    pub(super) fn primary(&self, visit: &Visit<'_>) -> Option<&str> {
+        Some(self.secret["PrimaryRegion"].text())
+            .filter(|region| !region.is_empty() && *region != visit.region.as_str())
+    }
+}
+
+#[derive(Template)]
+#[template(path = "secret_versions.html")]
+struct Versions<'a> {
+    visit: &'a Visit<'a>,
+    head: Head,
+    history: Doc,
+}
+
+impl Versions<'_> {
+    fn current(&self) -> &str {
+        value::current(&self.history).map_or("", |version| version["VersionId"].text())
+    }
+}
+
+#[derive(Template)]
+#[template(path = "secret_more.html")]
+struct More<'a> {
+    visit: &'a Visit<'a>,
+    head: Head,
+}
+
+impl More<'_> {
+    fn is_in_use(&self) -> bool {
+        self.head.secret["LastAccessedDate"].moment().is_some_and(|day| day.plus_days(8) > self.visit.service.now())
+    }
+}
+
+pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    match visit.query.get("tab") {
+        "versions" => {
+            let history = ask_for_part!(visit, DescribeSecretHistoryInput { secret_id: visit.name() })?;
+            visit.show(&Versions { visit, head: Head::of(visit, "versions").await?, history })
+        }
+        "rotation" => rotation::show(visit).await,
+        "access" => access::show(visit).await,
+        "more" => visit.show(&More { visit, head: Head::of(visit, "more").await? }),
+        _ => value::show(visit).await,
+    }
+}
+
+pub(super) async fn act(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    match visit.query.get("tab") {
+        _ if visit.action() == "restore" => {
+            ask!(visit, RestoreSecretInput { secret_id: visit.name() }).map(|_| visit.back("restored"))
+        }
+        "rotation" => rotation::act(visit).await,
+        "access" => access::act(visit).await,
+        "more" => act_on_more(visit).await,
+        _ => value::act(visit).await,
+    }
+}
+
+async fn act_on_more(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let (form, name) = (&visit.form, visit.name());
+    match visit.action() {
+        "describe" => ask!(
+            visit,
+            UpdateSecretInput {
+                secret_id: name,
+                client_request_token: new_token(),
+                description: form.get("description").trim()
+            }
+        ),
+        "tag" => {
+            let tag = input!(TagInput { key: form.get("key").trim(), value: form.get("value").trim() });
+            ask!(visit, TagResourceInput { secret_id: name, tags: vec![tag] })
+        }
+        "untag" => ask!(visit, UntagResourceInput { secret_id: name, tag_keys: vec![form.get("key").to_owned()] }),
+        "replicate" => {
+            let region = input!(ReplicaRegionInput { region: form.get("to") });
+            ask!(visit, ReplicateSecretToRegionsInput { secret_id: name, add_replica_regions: vec![region] })
+        }
+        "remove-replica" => ask!(
+            visit,
+            RemoveRegionsFromReplicationInput {
+                secret_id: name,
+                remove_replica_regions: vec![form.get("from").to_owned()]
+            }
+        ),
+        "promote" => ask!(visit, StopReplicationToReplicaInput { secret_id: name }),
+        "delete" => return delete(visit).await,
+        _ => Err(unknown_action()),
+    }?;
+    Ok(visit.back("saved"))
+}
+
+async fn delete(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let found = ask!(visit, DescribeSecretInput { secret_id: visit.name() })?;
+    if visit.form.get("confirm").trim() != found["Secret"]["Name"].text() {
+        return Err(refused("Type the name of the secret to confirm. Nothing was deleted."));
+    }
+    let days =
+        visit.form.get("days").trim().parse::<i64>().map_err(|_| refused("The waiting period is 7 to 30 days."))?;
+    ask!(visit, DeleteSecretInput { secret_id: visit.name(), recovery_window_in_days: days })?;
+    Ok(visit.back("scheduled"))
+}

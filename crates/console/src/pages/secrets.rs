@@ -1,0 +1,87 @@
+//! The list of secrets. All of its search stands in the URL.
+
+use api::console::SearchSecretsInput;
+use api::secrets::{DeleteSecretInput, RestoreSecretInput, TagInput, TagResourceInput};
+use askama::Template;
+use axum::response::Response;
+use types::ApiError;
+use types::shell::quoted;
+
+use crate::doc::Doc;
+use crate::visit::{Visit, ask, input, refused, unknown_action};
+
+/// Secrets that one action takes: those of a page.
+const CHOSEN: usize = 50;
+/// Parameters that narrow the list, with their words on chips.
+const FILTERS: [(&str, &str); 5] =
+    [("prefix", "folder"), ("tag", "tag"), ("key", "key"), ("state", "state"), ("unread", "days unread")];
+
+#[derive(Template)]
+#[template(path = "secrets.html")]
+struct Page<'a> {
+    visit: &'a Visit<'a>,
+    found: Doc,
+}
+
+impl Page<'_> {
+    /// The filters in force: their parameters and words.
+    fn chips(&self) -> Vec<(&'static str, &'static str)> {
+        FILTERS.into_iter().filter(|(name, _)| self.visit.query.has(name)).collect()
+    }
+
+    fn is_narrowed(&self) -> bool {
+        self.visit.query.has("q") || !self.chips().is_empty()
+    }
+
+    fn command(&self) -> String {
+        let options = [("prefix", "--name"), ("q", "--search"), ("tag", "--tag")].into_iter();
+        let given =
+            options.filter_map(|(name, option)| Some(format!(" {option} {}", quoted(&self.visit.query.some(name)?))));
+        format!("conclave secret list --long{}", given.collect::<String>())
+    }
+}
+
+pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let query = &visit.query;
+    let found = ask!(
+        visit,
+        SearchSecretsInput {
+            words: query.some("q"),
+            name_prefix: query.some("prefix"),
+            tag: query.some("tag"),
+            kms_key_id: query.some("key"),
+            state: query.some("state"),
+            unread_days: query.some("unread").map(|days| days.parse::<i64>().unwrap_or(0)),
+            sort_by: query.some("sort"),
+            next_token: query.some("after"),
+        }
+    )?;
+    visit.show(&Page { visit, found })
+}
+
+pub(super) async fn act(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    if let Some(name) = visit.form.some("restore") {
+        return ask!(visit, RestoreSecretInput { secret_id: name }).map(|_| visit.back("restored"));
+    }
+    let chosen: Vec<&str> = visit.form.all("chosen").collect();
+    if !(1..=CHOSEN).contains(&chosen.len()) {
+        return Err(refused("Choose secrets by the boxes in front of their names."));
+    }
+    if visit.action() == "delete" && visit.form.get("confirm") != "delete" {
+        return Err(refused("Type “delete” to confirm. Nothing was deleted."));
+    }
+    for (done, name) in chosen.iter().enumerate() {
+        let result = match visit.action() {
+            "tag" => {
+                let tag = input!(TagInput { key: visit.form.get("key").trim(), value: visit.form.get("value").trim() });
+                ask!(visit, TagResourceInput { secret_id: *name, tags: vec![tag] })
+            }
+            "delete" => ask!(visit, DeleteSecretInput { secret_id: *name }),
+            _ => return Err(unknown_action()),
+        };
+        result.map_err(|error| {
+            ApiError::new(error.code, format!("{done} of {} are done. {name}: {}", chosen.len(), error.message))
+        })?;
+    }
+    Ok(visit.back(if visit.action() == "tag" { "saved" } else { "scheduled" }))
+}

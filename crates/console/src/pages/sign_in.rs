@@ -1,0 +1,98 @@
+//! Signing in: by a password, an access key or the link of `conclave console`.
+
+use askama::Template;
+use axum::body::Body;
+use axum::response::{IntoResponse, Redirect, Response};
+use http::request::Parts;
+use http::{Method, StatusCode};
+use service::{Service, SignIn, UseCases};
+use types::{ApiError, ErrorCode, Plaintext};
+
+use crate::Settings;
+use crate::fields::Fields;
+use crate::frame::{shown, status_of};
+use crate::visit::{caller, cookie, form, with_cookie};
+
+/// Bytes of the form of somebody who has proved nothing yet.
+const FORM_BYTES: usize = 16 << 10;
+
+#[derive(Template)]
+#[template(path = "sign_in.html")]
+struct Page<'a> {
+    query: &'a Fields,
+    form: &'a Fields,
+    failure: Option<&'a ApiError>,
+    /// True if the link needs no click. One from another site does, and so does one that would replace a session: a
+    /// stranger may want a session of its own in this browser.
+    is_opened_by_hand: bool,
+}
+
+impl Page<'_> {
+    fn wants_new_password(&self) -> bool {
+        self.form.has("new_password")
+            || self.failure.is_some_and(|error| error.code == ErrorCode::PasswordPolicyViolation)
+    }
+}
+
+pub(super) async fn answer(
+    settings: &Settings,
+    service: &Service,
+    head: &Parts,
+    body: Body,
+) -> Result<Response, ApiError> {
+    let query = Fields::parse(head.uri.query().unwrap_or_default().as_bytes()).ok_or(ErrorCode::RequestTooLarge)?;
+    if head.method != Method::POST {
+        let is_from_no_site = head.headers.get("sec-fetch-site").is_some_and(|site| site == "none");
+        let is_opened_by_hand = is_from_no_site && cookie(head).is_none();
+        return Ok(shown(
+            StatusCode::OK,
+            &Page { query: &query, form: &Fields::default(), failure: None, is_opened_by_hand },
+        ));
+    }
+    let form = form(service, body, FORM_BYTES).await?;
+    let typed = |name| form.some(name).unwrap_or_default();
+    let trimmed = |name| Plaintext::copy_from(form.get(name).trim().as_bytes());
+    let way = match form.get("do") {
+        "link" => SignIn::Link(trimmed("token")),
+        "key" => SignIn::AccessKey {
+            id: typed("id"),
+            secret: trimmed("secret"),
+            token: trimmed("token"),
+            code: trimmed("code"),
+        },
+        _ => SignIn::Password {
+            account: typed("account"),
+            user: typed("user"),
+            password: form.secret("password"),
+            code: trimmed("code"),
+            new_password: form.secret("new_password"),
+        },
+    };
+    let region = service.regions().first().ok_or(ErrorCode::InternalService)?.clone();
+    Ok(match service.sign_in(caller(head, region), way, settings.times).await {
+        Ok(cookie) => with_cookie(Redirect::to(own_path(query.get("next"))).into_response(), Some(&cookie)),
+        Err(error) => shown(
+            status_of(&error),
+            &Page { query: &query, form: &form, failure: Some(&error), is_opened_by_hand: false },
+        ),
+    })
+}
+
+/// The path to go on to, if it is one of this console.
+fn own_path(next: &str) -> &str {
+    let is_own = next.starts_with('/')
+        && !next.starts_with("//")
+        && next.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'\\');
+    if is_own { next } else { "/" }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn signing_in_leads_to_no_other_host() {
+        assert_eq!(super::own_path("/us-east-1/secret?name=a%2Fb"), "/us-east-1/secret?name=a%2Fb");
+        for other in ["//evil.example", "/\\evil.example", "/\t/evil.example", "https://evil.example", ""] {
+            assert_eq!(super::own_path(other), "/");
+        }
+    }
+}

@@ -1,0 +1,66 @@
+//! The usage of a month and its cost, as a page or as CSV.
+
+use api::monitoring::GetUsageReportInput;
+use askama::Template;
+use axum::response::{IntoResponse, Response};
+use http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
+use service::UseCases;
+use types::shell::quoted;
+use types::{ApiError, Month, csv, limits};
+
+use crate::doc::Doc;
+use crate::visit::{Visit, ask};
+
+/// The members of a line, with their headings in CSV.
+const COLUMNS: [(&str, &str); 6] = [
+    ("Region", "region"),
+    ("SecretMonths", "secret_months"),
+    ("ChargedSecretMonths", "charged_secret_months"),
+    ("SecretsCost", "secrets_cost"),
+    ("Calls", "calls"),
+    ("CallsCost", "calls_cost"),
+];
+
+#[derive(Template)]
+#[template(path = "usage.html")]
+struct Page<'a> {
+    visit: &'a Visit<'a>,
+    report: Doc,
+    months: Vec<String>,
+}
+
+impl Page<'_> {
+    fn command(&self) -> String {
+        format!("conclave usage report --month {} --by {}", self.report["Month"], quoted(self.report["GroupBy"].text()))
+    }
+}
+
+pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let query = &visit.query;
+    let by = query.some("tag").map(|key| format!("tag:{key}")).or_else(|| query.some("by"));
+    let report = ask!(visit, GetUsageReportInput { month: query.some("month"), group_by: by })?;
+    if query.has("csv") {
+        return Ok((
+            [(CONTENT_TYPE, "text/csv; charset=utf-8"), (CONTENT_DISPOSITION, "attachment; filename=usage.csv")],
+            as_csv(&report),
+        )
+            .into_response());
+    }
+    let months =
+        (0..=limits::USAGE_MONTHS).map(|back| Month::of(visit.service.now()).minus(back).to_string()).collect();
+    visit.show(&Page { visit, report, months })
+}
+
+/// The rows of `conclave usage report --output csv`.
+fn as_csv(report: &Doc) -> String {
+    let headings =
+        ["month", report["GroupBy"].text()].into_iter().chain(COLUMNS.map(|(_, heading)| heading)).chain(["currency"]);
+    let row = |line: &Doc| {
+        let cells = [&report["Month"], &line["Group"]]
+            .into_iter()
+            .chain(COLUMNS.map(|(member, _)| &line[member]))
+            .chain([&report["Currency"]]);
+        csv::row(cells.map(Doc::to_string))
+    };
+    csv::row(headings) + &report["Lines"].list().iter().map(row).collect::<String>()
+}

@@ -1,0 +1,41 @@
+//! Hashes of the passwords with which users sign in: Argon2id with 64 MiB, three passes and one lane (RFC 9106).
+//!
+//! A hash is one byte that names this cost, 16 bytes of salt and 32 of output. Both functions block.
+
+use argon2::{Algorithm, Argon2, Params, Version};
+use subtle::ConstantTimeEq;
+
+const FORM: u8 = 1;
+const SALT_BYTES: usize = 16;
+const MEMORY_KIB: u32 = 64 << 10;
+const PASSES: u32 = 3;
+
+/// Hashes a password with a new salt; `None` if the memory cannot be had.
+pub fn hash(password: &[u8]) -> Option<Vec<u8>> {
+    with_salt(password, &crate::random())
+}
+
+/// Returns whether a password has a hash. Without a hash it takes the same time.
+pub fn verify(password: &[u8], hash: Option<&[u8]>) -> bool {
+    let salt = hash.and_then(|hash| hash.get(1..)?.first_chunk()).unwrap_or(&[0; SALT_BYTES]);
+    with_salt(password, salt).zip(hash).is_some_and(|(made, known)| made.ct_eq(known).into())
+}
+
+fn with_salt(password: &[u8], salt: &[u8; SALT_BYTES]) -> Option<Vec<u8>> {
+    let (params, mut output) = (Params::new(MEMORY_KIB, PASSES, 1, None).ok()?, [0; 32]);
+    Argon2::new(Algorithm::Argon2id, Version::V0x13, params).hash_password_into(password, salt, &mut output).ok()?;
+    Some([&[FORM], &salt[..], &output].concat())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_password_of_a_hash_has_it() {
+        let made = hash(b"correct horse").unwrap();
+        assert_ne!(Some(&made), hash(b"correct horse").as_ref());
+        assert!(verify(b"correct horse", Some(&made)));
+        assert!(!verify(b"correct horsf", Some(&made)) && !verify(b"correct horse", None) && !verify(b"", Some(&[])));
+    }
+}

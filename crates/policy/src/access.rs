@@ -1,0 +1,197 @@
+//! The conditions on which a subject is allowed an action, before any request is made.
+//!
+//! A condition is open if its key depends on the request, as those of MFA and of the address do. The answer is that of
+//! the best request: an Allow with open conditions counts, and a Deny with open conditions does not.
+
+use crate::compiled::{Request, Strength};
+use crate::context::{Context, Found};
+use crate::decision::{Cause, Layer};
+use crate::document::Effect;
+use crate::evaluate::{Verdicts, conclude, request, resource_policy};
+use crate::explain::{Matched, listed};
+use crate::layers::{Layers, Named};
+use crate::subject::Subject;
+
+/// Layers in which one Allow is as good as another.
+const ALTERNATIVES: [&[Layer]; 4] =
+    [&[Layer::Identity, Layer::Resource], &[Layer::Boundary], &[Layer::Session], &[Layer::Guardrail]];
+
+/// The access of a subject for which some request is allowed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Access<'a> {
+    /// The statement that allows it; `None` for the root of the account.
+    pub by: Option<Matched<'a>>,
+    /// Conditions that a request must all meet, in words. Empty if every request is allowed.
+    pub conditions: Vec<String>,
+}
+
+/// A statement that applies to some request.
+struct Candidate<'a> {
+    matched: Matched<'a>,
+    strength: Strength,
+    open: Vec<String>,
+}
+
+/// Tells on which conditions `subject` may do `action`; `None` if it never may.
+///
+/// `context` has the keys that all requests share. `is_open` says whether a request can have a key that it lacks.
+pub fn access<'a>(
+    subject: &Subject<'_>,
+    (action, resource): (&str, Option<&str>),
+    (context, is_open): (&Context<'_>, fn(&str) -> bool),
+    layers: &Layers<'a>,
+) -> Option<Access<'a>> {
+    let request = request(subject, action, resource, context, layers)?;
+    let of_resource = resource_policy(subject, layers);
+    let policies = [
+        (Layer::Identity, layers.identity),
+        (Layer::Boundary, layers.boundary.as_slice()),
+        (Layer::Session, layers.session.unwrap_or_default()),
+        (Layer::Resource, of_resource.as_slice()),
+        (Layer::Guardrail, layers.guardrails),
+    ];
+    let policies = policies.into_iter().flat_map(|(layer, policies)| policies.iter().map(move |named| (layer, named)));
+    let (denies, mut allows): (Vec<_>, Vec<_>) = policies
+        .flat_map(|(layer, named)| candidates(&request, layer, named, is_open))
+        .partition(|candidate| candidate.matched.effect == Effect::Deny);
+    // A Deny that holds whenever an Allow does leaves nothing of that Allow.
+    allows.retain(|allow| !denies.iter().any(|deny| deny.open.iter().all(|open| allow.open.contains(open))));
+    let is_allowed = |verdicts: &Verdicts<'a>| conclude(&request, layers, verdicts).is_allowed();
+    if denies.iter().any(|deny| deny.open.is_empty()) || !is_allowed(&verdicts_of(&allows)) {
+        return None;
+    }
+
+    let mut conditions = Vec::new();
+    for group in ALTERNATIVES {
+        let (open, others): (Vec<_>, Vec<_>) =
+            allows.into_iter().partition(|allow| group.contains(&allow.matched.layer) && !allow.open.is_empty());
+        allows = others;
+        let without = verdicts_of(&allows);
+        if !is_allowed(&without) {
+            // Across accounts no Allow is enough alone.
+            let (enough, others): (Vec<_>, Vec<_>) =
+                open.into_iter().partition(|allow| is_allowed(&with(without, allow)));
+            let (needed, joint) = if enough.is_empty() { (others, " and ") } else { (enough, ", or ") };
+            let mut words: Vec<_> = needed.iter().map(|allow| allow.open.join(" and ")).collect();
+            words.dedup();
+            conditions.push(words.join(joint));
+            allows.extend(needed);
+        }
+    }
+    conditions.extend(denies.iter().map(|deny| format!("not ({})", deny.open.join(" and "))));
+    conditions.dedup();
+    let decision = conclude(&request, layers, &verdicts_of(&allows));
+    let decides = |matched: &Matched<'a>| matched.layer == decision.layer && Some(matched.statement) == decision.cause;
+    Some(Access { by: allows.into_iter().map(|allow| allow.matched).find(decides), conditions })
+}
+
+/// The statements of a policy that apply if their open conditions hold.
+fn candidates<'a>(
+    request: &Request<'_>,
+    layer: Layer,
+    named: &Named<'a>,
+    is_open: fn(&str) -> bool,
+) -> Vec<Candidate<'a>> {
+    let statements = named.policy.compiled.statements().iter().zip(&named.policy.statements);
+    let about = statements.enumerate().filter(|(_, (statement, _))| statement.actions.has(&request.action));
+    let candidates = about.filter(|(_, (statement, _))| statement.is_on(request));
+    let candidates = candidates.filter_map(|(number, (statement, source))| {
+        let strength = match layer {
+            Layer::Resource => statement.names(request)?,
+            _ => statement.is_of_a_subject().then_some(Strength::Itself)?,
+        };
+        let mut open = Vec::new();
+        for (condition, written) in statement.conditions.iter().zip(&source.conditions) {
+            if matches!(request.context.find(&condition.key), Found::Absent) && is_open(&written.key) {
+                let values = listed(written.values.iter().map(String::as_str));
+                open.push(format!("{} {} {values}", written.key, written.operator));
+            } else if !condition.holds(request, statement.in_doubt()) {
+                return None;
+            }
+        }
+        let cause = Cause { policy: named.name, statement: number, sid: source.sid.as_deref() };
+        let matched = Matched { layer, effect: statement.effect, statement: cause, position: source.span.start };
+        Some(Candidate { matched, strength, open })
+    });
+    candidates.collect()
+}
+
+fn verdicts_of<'a>(allows: &[Candidate<'a>]) -> Verdicts<'a> {
+    allows.iter().fold(Verdicts::default(), with)
+}
+
+/// The verdicts after one more Allow.
+fn with<'a>(mut verdicts: Verdicts<'a>, allow: &Candidate<'a>) -> Verdicts<'a> {
+    let cause = allow.matched.statement;
+    let verdict = match allow.matched.layer {
+        Layer::Resource => {
+            if verdicts.resource.allowed.is_none_or(|(known, _)| known < allow.strength) {
+                verdicts.resource.allowed = Some((allow.strength, cause));
+            }
+            return verdicts;
+        }
+        Layer::Boundary => &mut verdicts.boundary,
+        Layer::Session => &mut verdicts.session,
+        Layer::Guardrail => &mut verdicts.guardrails,
+        _ => &mut verdicts.identity,
+    };
+    verdict.allowed.get_or_insert(cause);
+    verdicts
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Kind, Policy, SubjectKind};
+
+    const MFA: &str = r#""Bool":{"aws:MultiFactorAuthPresent":"true"}"#;
+    const OFFICE: &str = r#""IpAddress":{"aws:SourceIp":"192.0.2.0/24"}"#;
+    const WITH_MFA: &str = r#"aws:MultiFactorAuthPresent Bool "true""#;
+    const IN_OFFICE: &str = r#"aws:SourceIp IpAddress "192.0.2.0/24""#;
+
+    fn policy(statements: &[(&str, &str)]) -> Policy {
+        let statements = statements.iter().map(|(effect, conditions)| {
+            format!(r#"{{"Effect":"{effect}","Action":"*","Resource":"*","Condition":{{{conditions}}}}}"#)
+        });
+        let statements = statements.collect::<Vec<_>>().join(",").replace(r#","Condition":{}"#, "");
+        Policy::parse(&format!(r#"{{"Version":"2012-10-17","Statement":[{statements}]}}"#), Kind::Identity).unwrap()
+    }
+
+    fn conditions(own: &[(&str, &str)], boundary: Option<&[(&str, &str)]>) -> Option<Vec<String>> {
+        let (own, boundary) = (policy(own), boundary.map(policy));
+        let layers = Layers {
+            identity: &[Named { name: "own", policy: &own }],
+            boundary: boundary.as_ref().map(|policy| Named { name: "boundary", policy }),
+            ..Layers::default()
+        };
+        let arn = "arn:aws:iam::123456789012:user/ann";
+        let subject = Subject { account: "123456789012".parse().ok(), arn, kind: SubjectKind::User { id: None } };
+        let mut context = Context::new();
+        context.set("aws:username", "ann");
+        let asked = ("secretsmanager:ListSecrets", None);
+        access(&subject, asked, (&context, |key| !key.contains("Tag/")), &layers).map(|access| access.conditions)
+    }
+
+    #[test]
+    fn keys_that_all_requests_share_decide_at_once() {
+        let named = |name| format!(r#""StringEquals":{{"aws:username":"{name}"}}"#);
+        assert_eq!(conditions(&[("Allow", &named("ann"))], None), Some(vec![]));
+        assert_eq!(conditions(&[("Allow", &format!("{MFA},{}", named("bert")))], None), None);
+        assert_eq!(conditions(&[("Allow", r#""StringEquals":{"aws:PrincipalTag/team":"a"}"#)], None), None);
+        assert_eq!(conditions(&[("Allow", MFA), ("Deny", &named("ann"))], None), None);
+        assert_eq!(conditions(&[("Allow", ""), ("Deny", &format!("{MFA},{}", named("bert")))], None), Some(vec![]));
+    }
+
+    #[test]
+    fn open_conditions_are_told_where_they_matter() {
+        assert_eq!(conditions(&[("Allow", MFA), ("Allow", "")], None), Some(vec![]));
+        assert_eq!(
+            conditions(&[("Allow", MFA), ("Allow", OFFICE)], None).unwrap(),
+            [format!("{WITH_MFA}, or {IN_OFFICE}")]
+        );
+        assert_eq!(conditions(&[("Allow", MFA)], Some(&[("Allow", OFFICE)])).unwrap(), [WITH_MFA, IN_OFFICE]);
+        assert_eq!(conditions(&[("Allow", ""), ("Deny", OFFICE)], None).unwrap(), [format!("not ({IN_OFFICE})")]);
+        assert_eq!(conditions(&[("Allow", MFA), ("Deny", MFA)], None), None);
+        assert_eq!(conditions(&[("Allow", "")], Some(&[("Deny", MFA)])), None);
+    }
+}

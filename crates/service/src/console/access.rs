@@ -1,0 +1,188 @@
+//! The principals that may use a secret, and the actions that the caller may not take on one.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use api::answers;
+use policy::{Kind, Policy};
+use serde_json::Value;
+use types::{AccountId, ApiError, ErrorCode, Namespace, Principal, SessionName, limits};
+
+use super::ForEverybody;
+use super::history::OfSecret;
+use crate::api::console::{ExplainOwnAccessInput, ListAllowedPrincipalsInput};
+use crate::authorize::{
+    Action, Authorized, CurrentValue, Object, SecretObject, Terms, also_allowed, terms, terms_of_stranger,
+};
+use crate::cluster::no_resource;
+use crate::declare::use_case;
+use crate::door::{Read, View};
+use crate::shape::{Constraints, malformed, secret_target};
+
+const OWN_ACTIONS: usize = 50;
+/// Steps of explaining one decision.
+const STEPS_PER_PRINCIPAL: u64 = 1 << 14;
+const THEIR_ACCOUNT: &str = "its own account allows it too";
+
+use_case! {
+    /// Lists the principals that may take an action on a secret, as it is or with another policy.
+    ListAllowedPrincipals: SimulatePrincipalPolicy, ListAllowedPrincipalsInput => question => Question => Principals;
+    /// Tells the denials that the caller would get.
+    ExplainOwnAccess: ExplainOwnAccess, ExplainOwnAccessInput => own_question => ForEverybody<(OfSecret, Vec<Action>)> => Denials;
+}
+
+pub(crate) struct Question {
+    of: OfSecret,
+    action: Action,
+    /// The text of a policy that counts in the place of the secret's; empty for none.
+    draft: Option<String>,
+}
+
+no_resource!(Question);
+
+fn action(name: &str) -> Result<Action, ApiError> {
+    let found = Action::named(name).filter(|action| action.name().starts_with("secretsmanager:"));
+    found.ok_or_else(|| {
+        ApiError::new(
+            ErrorCode::InvalidInput,
+            "An action is one of Secrets Manager, such as secretsmanager:GetSecretValue.",
+        )
+    })
+}
+
+fn question(input: ListAllowedPrincipalsInput, home: &Namespace) -> Result<Question, ApiError> {
+    let mut constraints = Constraints::default();
+    let draft = constraints.text("resourcePolicy", input.resource_policy, 0..=limits::RESOURCE_POLICY_CHARS);
+    constraints.finish()?;
+    let action = input.action_name.as_deref().map_or(Ok(Action::GetSecretValue), action)?;
+    Ok(Question { of: OfSecret { secret: secret_target(input.secret_id, home)? }, action, draft })
+}
+
+impl Read for ListAllowedPrincipals {
+    async fn act(question: Authorized<'_, Question>, view: &View<'_>) -> Result<Principals, ApiError> {
+        // The answer quotes the secret's policy.
+        also_allowed(view, Action::GetResourcePolicy, &question.of)?;
+        let (state, account, secret) = (view.state(), view.namespace.account, view.secret(&question.of.secret)?);
+        let stored = || state.shown_resource_policy(secret).map(|text| text.to_string());
+        let text = question.draft.clone().or_else(stored).filter(|text| !text.trim().is_empty());
+        let written = text
+            .as_deref()
+            .map(|text| Policy::parse(text, Kind::Resource))
+            .transpose()
+            .map_err(|error| malformed(&error))?;
+        let draft = question.draft.as_ref().map(|_| written.clone().map_or_else(no_policy, Ok)).transpose()?;
+        let draft = draft.map(|draft| Arc::new(draft.resolve(|arn| state.id_of_arn(arn))));
+        let object =
+            Object::Secret(SecretObject { policy: draft.as_ref(), ..SecretObject::of(&question.of.secret, view) });
+
+        let session = SessionName::parse("explained").map_err(|_| ErrorCode::InternalService)?;
+        let root = Principal::Root(account);
+        let users =
+            state.users(account, None).map(|user| (user.principal(), user.arn(), "user", user.name.to_string()));
+        let roles = state
+            .roles(account, None)
+            .map(|role| (role.session(session.clone()), role.arn(), "role", role.name.to_string()));
+        let own: Vec<_> =
+            [(root.clone(), root.arn(), "root", "root".to_owned())].into_iter().chain(users).chain(roles).collect();
+        let mut allowed = Vec::new();
+        for (principal, arn, kind, name) in own {
+            let terms = terms(&view.as_if_by(principal, &view.namespace), question.action, &object);
+            allowed.extend(terms.map(|terms| Allowed { arn, kind, name, terms }));
+            view.work.steps.take(STEPS_PER_PRINCIPAL);
+            view.work.pause().await?;
+        }
+        let Some((policy, text)) = written.zip(text) else { return Ok(Principals(allowed)) };
+        for (name, owner, arn) in strangers(&text).into_iter().filter(|(_, owner, _)| *owner != account) {
+            if let Some(mut terms) = terms_of_stranger(view, question.action, (&object, &policy), (owner, &arn)) {
+                terms.conditions.push(THEIR_ACCOUNT.to_owned());
+                let arn = if name == "*" { name.clone() } else { arn };
+                allowed.push(Allowed { arn, kind: "other account", name, terms });
+            }
+            view.work.steps.take(STEPS_PER_PRINCIPAL);
+            view.work.pause().await?;
+        }
+        Ok(Principals(allowed))
+    }
+}
+
+/// A policy that says nothing about secrets.
+fn no_policy() -> Result<Policy, ApiError> {
+    let text = r#"{"Statement":{"Effect":"Deny","Principal":"*","Action":"none:None","Resource":"*"}}"#;
+    Policy::parse(text, Kind::Resource).map_err(|_| ErrorCode::InternalService.into())
+}
+
+/// The principals of AWS's kind that a policy names: as it spells them, with their accounts and ARNs. `*` stands for an
+/// account that nobody has.
+fn strangers(text: &str) -> BTreeSet<(String, AccountId, String)> {
+    fn each(value: &Value) -> &[Value] {
+        value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice)
+    }
+    let document: Value = serde_json::from_str(text).unwrap_or_default();
+    let named = each(&document["Statement"]).iter().map(|statement| &statement["Principal"]);
+    let named = named.flat_map(|principal| each(principal.get("AWS").unwrap_or(principal))).filter_map(Value::as_str);
+    let found = |name: &str| {
+        let account: AccountId =
+            if name == "*" { "0".repeat(12) } else { name.split(':').nth(4).unwrap_or(name).to_owned() }
+                .parse()
+                .ok()?;
+        Some((
+            name.to_owned(),
+            account,
+            if name.starts_with("arn:") { name.to_owned() } else { Principal::Root(account).arn() },
+        ))
+    };
+    named.filter_map(found).collect()
+}
+
+fn own_question(
+    input: ExplainOwnAccessInput,
+    home: &Namespace,
+) -> Result<ForEverybody<(OfSecret, Vec<Action>)>, ApiError> {
+    let (mut constraints, names) = (Constraints::default(), input.action_names.unwrap_or_default());
+    constraints.members("actionNames", Some(names.len()), 0..=OWN_ACTIONS);
+    constraints.finish()?;
+    let actions = names.iter().map(|name| action(name)).collect::<Result<_, _>>()?;
+    Ok(ForEverybody((OfSecret { secret: secret_target(input.secret_id, home)? }, actions)))
+}
+
+impl Read for ExplainOwnAccess {
+    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Denials, ApiError> {
+        let ForEverybody((of, actions)) = &*request;
+        let denial = |action: &Action| {
+            let decided = match action {
+                Action::GetSecretValue => also_allowed(view, *action, &CurrentValue::Named(&of.secret)),
+                _ => also_allowed(view, *action, of),
+            };
+            decided.err().map(|error| (action.name().to_owned(), error.message.into_owned()))
+        };
+        Ok(Denials(actions.iter().filter_map(denial).collect()))
+    }
+}
+
+pub(crate) struct Principals(Vec<Allowed>);
+
+struct Allowed {
+    arn: String,
+    kind: &'static str,
+    name: String,
+    terms: Terms,
+}
+
+#[derive(Debug)]
+pub(crate) struct Denials(BTreeMap<String, String>);
+
+answers! {
+    Principals: |principals| {
+        "Principals": principals.0,
+    }
+    Allowed: |allowed| {
+        "Arn": allowed.arn,
+        "Kind": allowed.kind,
+        "Name": allowed.name,
+        "Conditions": allowed.terms.conditions,
+        "Reason": allowed.terms.reason,
+    }
+    Denials: |denials| {
+        "Denials": denials.0,
+    }
+}

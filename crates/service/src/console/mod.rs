@@ -1,0 +1,35 @@
+//! The use cases behind the console: signing in, passwords, and the questions that people ask about secrets.
+//!
+//! The crate `console` has the pages. Its requests pass the same door as all others, with a cookie as their credential.
+
+mod access;
+mod history;
+mod load;
+mod passwords;
+mod search;
+mod sign_in;
+
+pub(crate) use access::{ExplainOwnAccess, ListAllowedPrincipals};
+pub(crate) use history::{DescribeSecretHistory, PreviewSchedule};
+pub use load::LoadSample;
+pub(crate) use load::{DescribeNodeLoad, Load};
+pub(crate) use passwords::{DeleteLoginProfile, GetLoginProfile, Hashing};
+pub(crate) use search::SearchSecrets;
+pub(crate) use sign_in::CreateConsoleLink;
+pub use sign_in::{ConsolePlace, SessionTimes, SignIn, Visitor};
+
+use crate::authorize::{Object, Target};
+use crate::door::View;
+
+/// A request that every proved caller may make: it tells or gives nothing that the caller does not have.
+pub(crate) struct ForEverybody<T>(T);
+
+impl<T> Target for ForEverybody<T> {
+    fn resource(&self) -> Option<&str> {
+        None
+    }
+
+    fn object<'v>(&'v self, _: &'v View<'_>) -> Object<'v> {
+        Object::Nothing
+    }
+}

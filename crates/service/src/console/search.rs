@@ -1,0 +1,273 @@
+//! SearchSecrets: one look at each secret of a region gives a page in any order, and the number of all matches.
+//!
+//! There is no index of words to keep up to date on every node, and a word is found in the middle of a name too. The
+//! look is on a thread of its own. The plain list by name needs none.
+
+use std::collections::BTreeMap;
+use std::ops::Bound::Excluded;
+use std::sync::Arc;
+
+use api::answers;
+use state::{NamespaceIndex, RotationResult, Secret, State};
+use tokio::sync::Semaphore;
+use types::{ApiError, ErrorCode, Namespace, Region, SecretName, Timestamp};
+
+use crate::api::console::SearchSecretsInput;
+use crate::authorize::Authorized;
+use crate::cluster::no_resource;
+use crate::declare::use_case;
+use crate::door::{Read, View};
+use crate::secrets::{describe_rotation, key_of, name_bounds};
+use crate::shape::Constraints;
+
+const WORDS: usize = 8;
+const FOLDERS: usize = 50;
+const STATES: [&str; 5] = ["rotating", "late", "failed", "not-rotating", "deleted"];
+const ORDERS: [(&str, Order); 4] =
+    [("name", Order::Name), ("created", Order::Created), ("changed", Order::Changed), ("read", Order::Read)];
+
+/// The turn to look at all secrets of a region, so that searches take one processor at most.
+static TURN: Semaphore = Semaphore::const_new(1);
+
+use_case! {
+    /// Finds and counts secrets.
+    SearchSecrets: ListSecrets, SearchSecretsInput => parse => Search => Found;
+}
+
+#[derive(Clone)]
+pub(crate) struct Search {
+    words: Vec<String>,
+    prefix: String,
+    tag: Option<String>,
+    key: Option<String>,
+    state: Option<&'static str>,
+    unread_days: Option<u32>,
+    order: Order,
+    size: usize,
+    after: Option<Place>,
+}
+
+no_resource!(Search);
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Order {
+    Name,
+    Created,
+    Changed,
+    Read,
+}
+
+/// The place of a secret in an order: a number that falls with its date, and its name.
+type Place = (u64, SecretName);
+
+fn parse(input: SearchSecretsInput, _: &Namespace) -> Result<Search, ApiError> {
+    let mut constraints = Constraints::default();
+    let mut text = |path, given| constraints.text(path, given, 0..=512).filter(|text: &String| !text.is_empty());
+    let (words, prefix) = (text("words", input.words).unwrap_or_default(), text("namePrefix", input.name_prefix));
+    let (tag, key) = (text("tag", input.tag), text("kmsKeyId", input.kms_key_id));
+    let words: Vec<String> = words.split_whitespace().map(str::to_owned).collect();
+    constraints.members("words", Some(words.len()), 0..=WORDS);
+    let place = |token: String| {
+        let parts = token.split_once(':').and_then(|(rank, name)| rank.parse().ok().zip(SecretName::parse(name).ok()));
+        parts.ok_or_else(|| ApiError::new(ErrorCode::InvalidNextToken, "The next token is not that of a search."))
+    };
+    let search = Search {
+        words,
+        prefix: prefix.unwrap_or_default(),
+        tag,
+        key,
+        state: constraints.one_of("state", input.state.as_deref(), &STATES.map(|state| (state, state))),
+        unread_days: constraints
+            .number("unreadDays", input.unread_days, 1..=36_500)
+            .and_then(|days| days.try_into().ok()),
+        order: constraints.one_of("sortBy", input.sort_by.as_deref(), &ORDERS).unwrap_or(Order::Name),
+        size: constraints
+            .number("maxResults", input.max_results, 1..=100)
+            .and_then(|size| size.try_into().ok())
+            .unwrap_or(50),
+        after: input.next_token.map(place).transpose()?,
+    };
+    constraints.finish().map(|()| search)
+}
+
+impl Read for SearchSecrets {
+    async fn act(search: Authorized<'_, Search>, view: &View<'_>) -> Result<Found, ApiError> {
+        let (search, state, home, now) =
+            (Search::clone(&search), view.state().clone(), view.namespace.clone(), view.now);
+        if search.is_plain() {
+            return Ok(search.find(&state, &home, now));
+        }
+        let turn = tokio::time::timeout_at(view.deadline.into(), TURN.acquire()).await;
+        let turn = turn.map_err(|_| ApiError::new(ErrorCode::Throttling, "The node is busy with other searches."))?;
+        let found = tokio::task::spawn_blocking(move || (search.find(&state, &home, now), turn).0).await;
+        found.map_err(|_| ErrorCode::InternalService.into())
+    }
+}
+
+impl Search {
+    /// Returns whether all secrets are wanted, by name.
+    fn is_plain(&self) -> bool {
+        let Self { words, prefix, tag, key, state, unread_days, order, .. } = self;
+        words.is_empty()
+            && prefix.is_empty()
+            && tag.is_none()
+            && key.is_none()
+            && state.is_none()
+            && unread_days.is_none()
+            && *order == Order::Name
+    }
+
+    fn find(&self, state: &State, home: &Namespace, now: Timestamp) -> Found {
+        let Some(index) = state.namespace(home) else { return Found::default() };
+        let (mut first, mut total) = (BTreeMap::<(u64, &SecretName), &Arc<Secret>>::new(), 0);
+        let after = self.after.as_ref().map(|(rank, name)| (*rank, name));
+        if self.is_plain() {
+            let from = after.map_or(std::ops::Bound::Unbounded, |(_, name)| Excluded(name.clone()));
+            let next =
+                index.by_name.range((from, std::ops::Bound::Unbounded)).filter_map(|(_, uid)| state.secret(*uid));
+            (first, total) =
+                (next.take(self.size + 1).map(|secret| ((0, &secret.name), secret)).collect(), index.by_name.len());
+        } else {
+            // In the order of creation, the secrets follow each other in the state.
+            let all = index.by_creation.iter().filter_map(|uid| state.secret(*uid));
+            for secret in all.filter(|secret| self.wants(secret, state, now)) {
+                total += 1;
+                let (place, is_full) = ((self.rank(secret), &secret.name), first.len() > self.size);
+                if after.is_none_or(|after| place > after)
+                    && !(is_full && first.last_key_value().is_some_and(|(last, _)| *last < place))
+                {
+                    first.insert(place, secret);
+                    if is_full {
+                        first.pop_last();
+                    }
+                }
+            }
+        }
+        let last = first.keys().nth(self.size - 1).filter(|_| first.len() > self.size);
+        Found {
+            next_token: last.map(|(rank, name)| format!("{rank}:{name}")),
+            secrets: first.values().take(self.size).map(|secret| Row::of(secret, state, now)).collect(),
+            total,
+            folders: folders(index, &self.prefix),
+        }
+    }
+
+    fn rank(&self, secret: &Secret) -> u64 {
+        let date = match self.order {
+            Order::Name => return 0,
+            Order::Created => secret.created,
+            Order::Changed => secret.last_changed,
+            Order::Read => secret.last_accessed.unwrap_or_default(),
+        };
+        u64::MAX - date.as_millis()
+    }
+
+    fn wants(&self, secret: &Secret, state: &State, now: Timestamp) -> bool {
+        let tags = || secret.tags.iter().flatten();
+        let has_word = |word: &String| {
+            has(secret.name.as_str(), word)
+                || secret.description.as_ref().is_some_and(|text| has(text, word))
+                || tags().any(|tag| has(&tag.key, word) || has(&tag.value, word))
+        };
+        // A key may have an equals sign too.
+        let has_tag = |wanted: &String| {
+            tags().any(|tag| {
+                wanted
+                    .strip_prefix(&*tag.key)
+                    .is_some_and(|rest| rest.is_empty() || rest.strip_prefix('=') == Some(&tag.value))
+            })
+        };
+        let is_in = |wanted: &str| match (wanted, rotation_state(secret, state, now)) {
+            ("deleted", _) => secret.is_scheduled_for_deletion(),
+            ("rotating", found) => found != "not-rotating",
+            (_, found) => found == wanted,
+        };
+        // The day of a read is known, not its time.
+        let is_unread =
+            |days: u32| secret.last_accessed.map_or(secret.created, |day| day.plus_days(1)).plus_days(days) <= now;
+        secret.name.as_str().starts_with(&self.prefix)
+            && self.words.iter().all(has_word)
+            && self.tag.as_ref().is_none_or(has_tag)
+            && self.unread_days.is_none_or(is_unread)
+            && self.state.is_none_or(is_in)
+            && self.key.as_ref().is_none_or(|id| key_of(secret, state).is_some_and(|key| key.id.to_string() == *id))
+    }
+}
+
+/// Returns whether a text has a word, in any case of ASCII letters.
+fn has(text: &str, word: &str) -> bool {
+    text.as_bytes().windows(word.len()).any(|part| part.eq_ignore_ascii_case(word.as_bytes()))
+}
+
+fn rotation_state(secret: &Secret, state: &State, now: Timestamp) -> &'static str {
+    let Some(rotation) = describe_rotation(secret).filter(|rotation| rotation.enabled) else { return "not-rotating" };
+    let job = state.rotation_job(secret.uid);
+    if job.is_some_and(|job| job.ended.map_or(job.failures > 0, |(_, result)| result == RotationResult::Failed)) {
+        return "failed";
+    }
+    if rotation.next_rotation_date.is_some_and(|due| due < now) { "late" } else { "rotating" }
+}
+
+/// The first prefixes that end at the next slash behind `prefix`. Each folder is one step, whatever is in it.
+fn folders(index: &NamespaceIndex, prefix: &str) -> Vec<String> {
+    let (mut found, mut steps) = (Vec::new(), 0);
+    let Some((mut from, until)) = name_bounds(Some(prefix)) else { return found };
+    while found.len() < FOLDERS && steps < 100 * FOLDERS {
+        let Some((name, _)) = index.by_name.range((from, until.clone())).next() else { break };
+        let end = name.as_str().get(prefix.len()..).and_then(|rest| rest.find('/'));
+        let folder = end.map(|end| &name.as_str()[..=prefix.len() + end]);
+        from = match folder.and_then(|folder| name_bounds(Some(folder))) {
+            Some((_, std::ops::Bound::Included(last))) => Excluded(last),
+            _ => Excluded(name.clone()),
+        };
+        found.extend(folder.map(str::to_owned));
+        steps += 1;
+    }
+    found
+}
+
+#[derive(Default)]
+pub(crate) struct Found {
+    pub(crate) secrets: Vec<Row>,
+    pub(crate) total: usize,
+    pub(crate) folders: Vec<String>,
+    pub(crate) next_token: Option<String>,
+}
+
+pub(crate) struct Row {
+    pub(crate) secret: Arc<Secret>,
+    next_rotation: Option<Timestamp>,
+    rotation_state: &'static str,
+    primary_region: Option<Region>,
+}
+
+impl Row {
+    fn of(secret: &Arc<Secret>, state: &State, now: Timestamp) -> Self {
+        Self {
+            secret: secret.clone(),
+            next_rotation: describe_rotation(secret).and_then(|rotation| rotation.next_rotation_date),
+            rotation_state: rotation_state(secret, state, now),
+            primary_region: state.primary_region(secret).filter(|_| state.is_replica(secret)).cloned(),
+        }
+    }
+}
+
+answers! {
+    Found: |found| {
+        "Secrets": found.secrets,
+        "TotalCount": found.total,
+        "Folders": found.folders,
+        "NextToken": found.next_token,
+    }
+    Row: |row| {
+        "Name": row.secret.name,
+        "Description": row.secret.description,
+        "Tags": row.secret.tags,
+        "LastChangedDate": row.secret.last_changed,
+        "LastAccessedDate": row.secret.last_accessed,
+        "DeletionDate": row.secret.deletion.as_ref().map(|deletion| deletion.due),
+        "NextRotationDate": row.next_rotation,
+        "RotationState": row.rotation_state,
+        "PrimaryRegion": row.primary_region,
+    }
+}

@@ -1,0 +1,460 @@
+//! Signing in to the console, and out of it. Each way in ends with a cookie that every node takes.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use api::{Value, answers};
+use consensus::Published;
+use state::{Command, EndSession, Refusal, State};
+use types::{AccessKeyId, AccountId, ApiError, ErrorCode, Namespace, Plaintext, Principal, Timestamp, UserName};
+
+use super::ForEverybody;
+use crate::api::console::CreateConsoleLinkInput;
+use crate::authenticate::Proved;
+use crate::authorize::{Action, Authorized, authorize};
+use crate::caller::{Caller, Credential, SignatureCheck};
+use crate::declare::use_case;
+use crate::door::{Door, Plan, Read, View, deadline};
+use crate::record::OpenRecord;
+use crate::replicated::Replicated;
+use crate::service::Service;
+use crate::sessions::{Claims, ConsoleTerms, Holder, Person, Purpose, Session, mfa};
+use crate::shape::identity::MfaCode;
+
+/// Time for which a link is good.
+const LINK_TIME: Duration = Duration::from_secs(60);
+/// Age of a cookie from which on a click gets a new one.
+const RENEWAL: Duration = Duration::from_secs(5 * 60);
+const WRONG: &str = "The account, the user or the password is wrong. After five wrong passwords a user has to wait.";
+const WRONG_KEY: &str = "The access key or its secret is wrong.";
+const USED_LINK: &str = "The link is good once, for 60 seconds. `conclave console` makes another one.";
+const NEEDS_CODE: &str = "Enter the six digits that your MFA device shows.";
+const NEEDS_NEW: &str = "You have to choose a new password.";
+const NOT_FINAL: &str = "The console works once the upgrade is final: `conclave cluster upgrade finalize`.";
+const NO_CONSOLE: &str = "This node has no console. Add the section [console] to its configuration, and restart it.";
+
+/// The console of a node, as `conclave console` tells of it.
+pub struct ConsolePlace {
+    /// `https://HOST:PORT`.
+    pub url: String,
+    /// Returns the certificate that the console has now, in DER; `None` without TLS.
+    pub certificate: Box<dyn Fn() -> Option<Vec<u8>> + Send + Sync>,
+}
+
+impl fmt::Debug for ConsolePlace {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "ConsolePlace({})", self.url)
+    }
+}
+
+/// The times after which a session of the console ends.
+#[derive(Clone, Copy, Debug)]
+pub struct SessionTimes {
+    /// Time from signing in.
+    pub whole: Duration,
+    /// Time from the last click.
+    pub idle: Duration,
+}
+
+/// The ways to sign in.
+#[derive(Debug)]
+pub enum SignIn {
+    /// The password of a user.
+    Password {
+        /// Id or name of the account; empty for the first one.
+        account: String,
+        /// Name of the user.
+        user: String,
+        /// The password.
+        password: Plaintext,
+        /// The code of one of the user's MFA devices; may be empty.
+        code: Plaintext,
+        /// The next password, of a user who has to choose one; may be empty.
+        new_password: Plaintext,
+    },
+    /// An access key, or the credentials of a session of STS.
+    AccessKey {
+        /// The id.
+        id: String,
+        /// The secret.
+        secret: Plaintext,
+        /// The token of a session; may be empty.
+        token: Plaintext,
+        /// The code of an MFA device; may be empty.
+        code: Plaintext,
+    },
+    /// The credentials of a role that the caller's session has assumed. The new session keeps the user and the end of
+    /// that session.
+    Role {
+        /// The id.
+        id: String,
+        /// The secret.
+        secret: Plaintext,
+        /// The token.
+        token: Plaintext,
+    },
+    /// The token of a link.
+    Link(Plaintext),
+}
+
+/// The person behind a cookie, for the frame of a page.
+#[derive(Debug)]
+pub struct Visitor {
+    /// The principal.
+    pub principal: Principal,
+    /// The account.
+    pub account: AccountId,
+    /// Name of the account; absent for the first one.
+    pub account_name: Option<Arc<str>>,
+    /// End of the session.
+    pub ends: Timestamp,
+    /// Log index of this node's state.
+    pub applied_index: u64,
+    /// A cookie that lasts longer, if it is time for one.
+    pub renewed: Option<Plaintext>,
+}
+
+impl Service {
+    /// Has `conclave console` lead to this node's console.
+    pub fn show_console(&self, place: ConsolePlace) {
+        self.door.console.get_or_init(|| place);
+    }
+
+    /// Begins a session, and returns its cookie. The credential of `caller` counts only for [`SignIn::Role`].
+    ///
+    /// # Errors
+    /// UnrecognizedClient for a wrong proof; MissingParameter or PasswordPolicyViolation if the person has more to type.
+    pub async fn sign_in(&self, caller: Caller, way: SignIn, times: SessionTimes) -> Result<Plaintext, ApiError> {
+        Box::pin(self.door.sign_in(caller, way, times)).await
+    }
+
+    /// Ends the session of a cookie on all nodes.
+    ///
+    /// # Errors
+    /// Those of authentication; ServiceUnavailable.
+    pub async fn sign_out(&self, caller: &Caller) -> Result<(), ApiError> {
+        Box::pin(self.door.sign_out(caller)).await
+    }
+
+    /// The person behind a cookie. It needs no quorum and gives no permission: each operation proves the cookie again.
+    ///
+    /// # Errors
+    /// Those of authentication.
+    pub async fn visitor(&self, caller: &Caller, times: SessionTimes) -> Result<Visitor, ApiError> {
+        let door = &self.door;
+        Box::pin(door.prove(None, caller)).await?;
+        let (published, now) = (door.replicated.local_state(), door.clock.now());
+        let Proved { principal, session } =
+            door.authenticator.authenticate(&caller.credential, &published.state, now)?;
+        let found = session.as_ref().and_then(|session| Some((session, session.console?)));
+        let (session, terms) = found.ok_or(ErrorCode::UnrecognizedClient)?;
+        let next = ConsoleTerms { idle_ends: now.plus(times.idle), ..terms };
+        let is_due = next.idle_ends.since(terms.idle_ends) >= RENEWAL.min(times.idle / 4);
+        Ok(Visitor {
+            principal,
+            account: session.account,
+            account_name: published.state.account(&session.account).map(|account| account.name.clone()),
+            ends: session.ends,
+            applied_index: published.applied_index,
+            renewed: is_due
+                .then(|| session.ticket(door.barrier(), &published.state, Purpose::Cookie, next))
+                .transpose()?,
+        })
+    }
+}
+
+impl<R: Replicated> Door<R> {
+    pub(crate) async fn sign_in(
+        &self,
+        mut caller: Caller,
+        way: SignIn,
+        times: SessionTimes,
+    ) -> Result<Plaintext, ApiError> {
+        let typed = match &way {
+            SignIn::AccessKey { id, secret, token, .. } | SignIn::Role { id, secret, token } => {
+                TypedKey::credential(id, secret, token)
+            }
+            SignIn::Password { .. } | SignIn::Link(_) => Credential::Nothing,
+        };
+        let cookie = std::mem::replace(&mut caller.credential, typed);
+        let mut record = self.open_record(Action::ConsoleLogin, &caller);
+        let result = self.sign_in_recorded((&caller, &cookie), way, times, &mut record).await;
+        record.end(result).await
+    }
+
+    async fn sign_in_recorded(
+        &self,
+        (caller, cookie): (&Caller, &Credential),
+        way: SignIn,
+        times: SessionTimes,
+        record: &mut OpenRecord<'_>,
+    ) -> Result<Plaintext, ApiError> {
+        let _turn = self.enter(caller)?;
+        record.must_be_recordable()?;
+        let published =
+            self.replicated.read_barrier(deadline(caller)).await.map_err(|_| ErrorCode::ServiceUnavailable)?;
+        let account = published.state.cluster().ok_or(ErrorCode::ServiceUnavailable)?.account;
+        let own = self.own_view(caller, published.clone(), Namespace { account, region: caller.region.clone() });
+        must_be_final(own.state())?;
+        let by_password = matches!(way, SignIn::Password { .. });
+        let mut person = None;
+        let mut claims = match way {
+            SignIn::Link(token) => self.by_link(&own, &token, record).await?,
+            SignIn::AccessKey { code, .. } => self.by_key(&own, published, &code, record).await?,
+            SignIn::Role { .. } => {
+                let before = self.authenticator.authenticate(cookie, own.state(), own.now)?.session;
+                let before = before.ok_or(ErrorCode::UnrecognizedClient)?;
+                let claims = self.by_key(&own, published, &Plaintext::new(Vec::new()), record).await?;
+                person = before.console.and_then(|terms| terms.person);
+                Claims { ends: claims.ends.min(before.ends), ..claims }
+            }
+            SignIn::Password { account, user, password, code, new_password } => {
+                let claim = self.throttle.enter_claim(caller, &(&account, &user))?;
+                let result = self.by_password(&own, (&account, &user), [password, code, new_password], record).await;
+                match &result {
+                    Ok(_) => self.throttle.claim_held(caller, claim),
+                    Err(_) => self.throttle.claim_failed(caller, claim),
+                }
+                result?
+            }
+        };
+        claims.ends = claims.ends.min(own.now.plus(times.whole));
+        let person = person.or_else(|| Person::of(&claims, by_password));
+        claims.ticket(
+            self.barrier(),
+            own.state(),
+            Purpose::Cookie,
+            ConsoleTerms { idle_ends: own.now.plus(times.idle), person },
+        )
+    }
+
+    /// Proves the access key of the caller, and the code of an MFA device if one was typed.
+    async fn by_key(
+        &self,
+        own: &View<'_>,
+        published: Arc<Published>,
+        code: &Plaintext,
+        record: &mut OpenRecord<'_>,
+    ) -> Result<Claims, ApiError> {
+        let wrong =
+            |error: ApiError| if error.code == ErrorCode::ServiceUnavailable { error } else { unproved(WRONG_KEY) };
+        let view = self.current_view(own.caller, published, record).map_err(wrong)?;
+        self.throttle.charge(&view.principal, own.caller.arrived)?;
+        authorize(&view, Action::ConsoleLogin, &ForEverybody(()), &mut record.decision)?;
+        let mut claims = Claims::continuing(&view.principal, view.session.as_deref(), view.now)?;
+        if !code.is_empty() {
+            claims.mfa = Some(self.use_code(&view, code).await?);
+        }
+        Ok(Claims { begun_on: view.index(), ..claims })
+    }
+
+    async fn by_link(
+        &self,
+        own: &View<'_>,
+        token: &Plaintext,
+        record: &mut OpenRecord<'_>,
+    ) -> Result<Claims, ApiError> {
+        let link = Session::of_ticket(self.barrier(), own.state(), Purpose::Link, token);
+        let proved = link.and_then(|link| Proved::in_session(Arc::new(link), own.state(), own.now).ok());
+        let Some(Proved { principal, session: Some(link) }) = proved else {
+            return Err(self.nameless(own.caller.peer, unproved(USED_LINK)));
+        };
+        (record.principal, record.session) = (Some(principal.clone()), Some(link.clone()));
+        if !self.end(own, &link, own.now.plus(LINK_TIME)).await? {
+            return Err(unproved(USED_LINK));
+        }
+        Ok(Claims { begun_on: own.index(), ..Claims::continuing(&principal, Some(&link), own.now)? })
+    }
+
+    async fn by_password(
+        &self,
+        own: &View<'_>,
+        (account, name): (&str, &str),
+        [password, code, new_password]: [Plaintext; 3],
+        record: &mut OpenRecord<'_>,
+    ) -> Result<Claims, ApiError> {
+        let state = own.state();
+        let user = account_of(account, own)
+            .zip(UserName::parse(name).ok())
+            .and_then(|(account, name)| state.user_named(account, &name));
+        let known = user.and_then(|user| state.login_profile(&user.id));
+        // The user's own account learns of wrong passwords too.
+        record.principal = user.map(|user| user.principal());
+        let (true, Some(user), Some(known)) = (self.is_password(own, known, password).await?, user, known) else {
+            return Err(unproved(WRONG));
+        };
+        let view =
+            own.as_if_by(user.principal(), &Namespace { account: user.account, region: own.namespace.region.clone() });
+        if known.password.must_change && new_password.is_empty() {
+            return Err(ApiError::new(ErrorCode::PasswordPolicyViolation, NEEDS_NEW));
+        }
+        // An unfit password is refused before it uses up a code.
+        if known.password.must_change {
+            super::passwords::must_fit(&new_password)?;
+        }
+        let mut claims = Claims { begun_on: own.index(), ..Claims::continuing(&view.principal, None, own.now)? };
+        if state.mfa_devices_of(user.id).next().is_some() {
+            claims.mfa = Some(self.use_code(&view, &code).await?);
+        }
+        if known.password.must_change {
+            // The command holds only if the user has not changed, so no revocation lies between the two indexes.
+            claims.begun_on = self.set_password(own, user, known, new_password).await?;
+        }
+        Ok(claims)
+    }
+
+    /// Uses up a code of one of the user's devices, and returns the time of that.
+    async fn use_code(&self, view: &View<'_>, typed: &Plaintext) -> Result<Timestamp, ApiError> {
+        let digits = str::from_utf8(typed.expose_secret()).ok().filter(|digits| digits.len() == 6);
+        let code = digits
+            .and_then(|digits| digits.parse().ok())
+            .ok_or_else(|| ApiError::new(ErrorCode::MissingParameter, NEEDS_CODE))?;
+        let Principal::User(user) = &view.principal else { return Err(unproved("Only users have MFA devices.")) };
+        let devices = view.state().mfa_devices_of(user.id);
+        let plans =
+            devices.map(|device| mfa::use_up::<()>(view, &MfaCode { serial: device.serial.clone(), code }, None));
+        let mut plans = plans.collect::<Result<Vec<_>, _>>()?;
+        // A code that is right for one device is not counted against the others. A wrong one is counted against all.
+        if let Some(right) = plans.iter().position(|plan| matches!(plan, Plan::Propose(_))) {
+            plans = vec![plans.swap_remove(right)];
+        }
+        for plan in plans {
+            match plan {
+                Plan::Propose(command) => match self.propose(view, command).await?.0 {
+                    Ok(_) => return Ok(view.now),
+                    Err(_) => break,
+                },
+                Plan::Refuse(command, _) => drop(self.propose(view, command).await?),
+                Plan::Answer(()) | Plan::Prepare(_) => {}
+            }
+        }
+        Err(ApiError::new(
+            ErrorCode::MissingParameter,
+            "The MFA code is wrong or was used. After five wrong ones a device has to wait.",
+        ))
+    }
+
+    pub(crate) async fn sign_out(&self, caller: &Caller) -> Result<(), ApiError> {
+        let mut record = self.open_record(Action::ConsoleLogout, caller);
+        let result = async {
+            let _turn = self.enter(caller)?;
+            let view = self.view_past_barrier(caller, &mut record).await?;
+            let session = view.session.as_ref().ok_or(ErrorCode::UnrecognizedClient)?;
+            self.end(&view.as_if_by(Principal::System, &view.namespace), session, session.ends).await.map(drop)
+        }
+        .await;
+        record.end(result).await
+    }
+
+    /// Ends a session or a link; false if it had ended before.
+    async fn end(&self, own: &View<'_>, session: &Session, until: Timestamp) -> Result<bool, ApiError> {
+        let holder = match (session.console.and_then(|terms| terms.person), &session.holder) {
+            (Some(person), _) => Some(person.user),
+            (None, Holder::User(id) | Holder::Role { role: id, .. }) => Some(*id),
+            (None, Holder::Root) => None,
+        };
+        let command =
+            EndSession { account: session.account, id: session.access_key.clone(), until, not_after: own.now, holder };
+        match self.propose(own, Command::EndSession(command)).await?.0 {
+            Err(Refusal::Api(error)) => Err(error),
+            outcome => Ok(outcome.is_ok()),
+        }
+    }
+}
+
+fn unproved(text: &'static str) -> ApiError {
+    ApiError::new(ErrorCode::UnrecognizedClient, text)
+}
+
+fn must_be_final(state: &State) -> Result<(), ApiError> {
+    if state.level() > state::Level::FIRST { Ok(()) } else { Err(ApiError::new(ErrorCode::InvalidRequest, NOT_FINAL)) }
+}
+
+/// The open account of an id, or the only one of a name.
+fn account_of(given: &str, own: &View<'_>) -> Option<AccountId> {
+    let state = own.state();
+    let mut named = state.accounts_after(None).filter(|account| *account.name == *given && state.is_open(account.id));
+    match (given.parse(), named.next(), named.next()) {
+        _ if given.is_empty() => Some(own.namespace.account),
+        (Ok(id), ..) => Some(id).filter(|id| state.is_open(*id)),
+        (_, Some(account), None) => Some(account.id),
+        _ => None,
+    }
+}
+
+/// An access key that a person has typed: its secret is compared, where a request would have a signature.
+struct TypedKey {
+    id: AccessKeyId,
+    secret: Plaintext,
+    token: Plaintext,
+}
+
+impl TypedKey {
+    fn credential(id: &str, secret: &Plaintext, token: &Plaintext) -> Credential {
+        let [secret, token] = [secret, token].map(|text| Plaintext::copy_from(text.expose_secret()));
+        AccessKeyId::parse(id)
+            .map_or(Credential::Nothing, |id| Credential::Signature(Arc::new(Self { id, secret, token })))
+    }
+}
+
+impl SignatureCheck for TypedKey {
+    fn access_key_id(&self) -> &AccessKeyId {
+        &self.id
+    }
+
+    fn service(&self) -> &'static str {
+        "signin"
+    }
+
+    fn verify(&self, secret: Option<(&[u8], u64)>) -> Result<(), ApiError> {
+        let (known, _) = secret.ok_or(ErrorCode::UnrecognizedClient)?;
+        let same = aws_lc_rs::constant_time::verify_slices_are_equal(known, self.secret.expose_secret());
+        same.map_err(|_| ErrorCode::InvalidSignature.into())
+    }
+
+    fn session_token(&self) -> Option<&str> {
+        str::from_utf8(self.token.expose_secret()).ok().filter(|token| !token.is_empty())
+    }
+}
+
+use_case! {
+    /// Makes a link that signs the caller in once.
+    CreateConsoleLink: CreateConsoleLink, CreateConsoleLinkInput => |_, _| Ok(ForEverybody(())) => ForEverybody<()> => Link;
+}
+
+impl Read for CreateConsoleLink {
+    async fn act(_: Authorized<'_, ForEverybody<()>>, view: &View<'_>) -> Result<Link, ApiError> {
+        must_be_final(view.state())?;
+        let console = view.console.ok_or_else(|| ApiError::new(ErrorCode::InvalidRequest, NO_CONSOLE))?;
+        let mut claims = Claims {
+            begun_on: view.index(),
+            ..Claims::continuing(&view.principal, view.session.as_deref(), view.now)?
+        };
+        claims.certificate = view.caller.credential.certificate().map(Arc::from).or(claims.certificate);
+        let terms = ConsoleTerms { idle_ends: view.now.plus(LINK_TIME), person: None };
+        let fingerprint = (console.certificate)().map(|der| {
+            let digest = aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, &der);
+            digest.as_ref().iter().map(|byte| format!("{byte:02X}")).collect::<Vec<_>>().join(":")
+        });
+        Ok(Link {
+            url: console.url.clone(),
+            token: claims.ticket(view.barrier, view.state(), Purpose::Link, terms)?,
+            fingerprint,
+        })
+    }
+}
+
+pub(crate) struct Link {
+    url: String,
+    pub(crate) token: Plaintext,
+    fingerprint: Option<String>,
+}
+
+answers! {
+    Link: |link| {
+        "Url": link.url,
+        "Token": Value::SecretText(&link.token),
+        "Fingerprint": link.fingerprint,
+    }
+}

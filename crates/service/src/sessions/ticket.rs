@@ -1,0 +1,179 @@
+//! Tickets: the cookies of the console, and the links that begin a session there.
+//!
+//! A ticket has the claims of a session, as a token of STS has. But a token travels in headers and URLs and proves
+//! nothing alone, while a ticket is the whole proof. So each of the three is sealed in its own way, and none is good as
+//! another.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use key_service::{Barrier, SealedKind};
+use state::{Lineage, State};
+use types::{ApiError, ErrorCode, Plaintext, Principal, Timestamp, UniqueId};
+use zeroize::Zeroizing;
+
+use super::credentials::draw_id;
+use super::{Claims, Holder, Session, name_of};
+
+/// Bytes of a ticket. Browsers keep cookies of 4,096 with their names and attributes.
+const TICKET_BYTES: usize = 3_800;
+const TOO_LARGE: &str = "The policies and tags of this session are too large for the console.";
+
+/// The use of a ticket.
+#[derive(Clone, Copy)]
+pub(crate) enum Purpose {
+    Cookie = 1,
+    Link = 2,
+}
+
+/// The terms that a session of the console has beside its claims.
+#[derive(Clone, Copy)]
+pub(crate) struct ConsoleTerms {
+    /// End of this ticket. A click gets the browser a later one.
+    pub(crate) idle_ends: Timestamp,
+    /// The user who has signed in. The session ends with that user's sessions, also after a switch to a role.
+    pub(crate) person: Option<Person>,
+}
+
+/// The user behind a session of the console.
+#[derive(Clone, Copy)]
+pub(crate) struct Person {
+    pub(crate) user: UniqueId,
+    /// Log index of the state on which the user has signed in.
+    signed_in_on: u64,
+    /// True if the user has signed in with a password. The session ends with that password.
+    by_password: bool,
+}
+
+impl Person {
+    /// The user of a session that begins; `None` for root and for roles.
+    pub(crate) const fn of(claims: &Claims, by_password: bool) -> Option<Self> {
+        let Holder::User(user) = claims.holder else { return None };
+        Some(Self { user, signed_in_on: claims.begun_on, by_password })
+    }
+
+    fn is_signed_in(&self, state: &State) -> bool {
+        let has_password =
+            state.login_profile(&self.user).is_some_and(|profile| profile.changed_at <= self.signed_in_on);
+        state.user(&self.user).is_some_and(|user| user.sessions_revoked_at <= self.signed_in_on)
+            && (has_password || !self.by_password)
+    }
+}
+
+impl ConsoleTerms {
+    /// The end, then the length of the user's id or 0, then the id, the index and the way of signing in.
+    fn encode(&self) -> Vec<u8> {
+        let mut bytes = self.idle_ends.as_millis().to_le_bytes().to_vec();
+        let id = self.person.as_ref().map_or("", |person| person.user.as_str());
+        bytes.push(u8::try_from(id.len()).unwrap_or(u8::MAX));
+        bytes.extend(id.as_bytes());
+        if let Some(person) = &self.person {
+            bytes.extend(person.signed_in_on.to_le_bytes());
+            bytes.push(person.by_password.into());
+        }
+        bytes
+    }
+
+    /// Reads the terms, and returns them with the bytes behind them.
+    fn decode(bytes: &[u8]) -> Option<(Self, &[u8])> {
+        let (idle_ends, rest) = bytes.split_first_chunk()?;
+        let (length, rest) = rest.split_first()?;
+        let (idle_ends, (id, rest)) =
+            (Timestamp::from_millis(u64::from_le_bytes(*idle_ends)), rest.split_at_checked((*length).into())?);
+        if id.is_empty() {
+            return Some((Self { idle_ends, person: None }, rest));
+        }
+        let (index, rest) = rest.split_first_chunk()?;
+        let (by_password, rest) = rest.split_first()?;
+        let user = UniqueId::parse(str::from_utf8(id).ok()?)?;
+        let person = Person { user, signed_in_on: u64::from_le_bytes(*index), by_password: *by_password == 1 };
+        Some((Self { idle_ends, person: Some(person) }, rest))
+    }
+}
+
+impl Session {
+    /// Opens a ticket; `None` if this cluster has not issued it for that purpose.
+    pub(crate) fn of_ticket(barrier: &Barrier, state: &State, purpose: Purpose, ticket: &Plaintext) -> Option<Self> {
+        Self::open_ticket(barrier, state.lineage(), purpose, ticket)
+    }
+
+    pub(super) fn open_ticket(
+        barrier: &Barrier,
+        lineage: Option<Lineage>,
+        purpose: Purpose,
+        ticket: &Plaintext,
+    ) -> Option<Self> {
+        let sealed =
+            URL_SAFE_NO_PAD.decode(Some(ticket.expose_secret()).filter(|text| text.len() <= TICKET_BYTES)?).ok()?;
+        let opened = barrier.open(SealedKind::ConsoleTicket, &name(lineage, purpose), &sealed).ok()?;
+        let (terms, claims) = ConsoleTerms::decode(&opened)?;
+        Self::of(Claims::decode(claims)?, Some(terms))
+    }
+
+    /// Returns whether a session of the console was signed out of, or has lost its user or password.
+    pub(crate) fn was_signed_out(&self, state: &State) -> bool {
+        let Some(terms) = self.console else { return false };
+        state.has_ended_session(&self.access_key) || terms.person.is_some_and(|person| !person.is_signed_in(state))
+    }
+}
+
+impl Claims {
+    /// The claims of a new session for a proved principal. If that is in a session, the new one has its limits and
+    /// ends no later. The caller sets `begun_on`.
+    pub(crate) fn continuing(
+        principal: &Principal,
+        session: Option<&Session>,
+        now: Timestamp,
+    ) -> Result<Self, ApiError> {
+        let (account, holder) = match principal {
+            Principal::Root(account) => (*account, Holder::Root),
+            Principal::User(user) => (user.account, Holder::User(user.id)),
+            Principal::Session(of) => (of.account, Holder::Role { role: of.role, session: of.session.clone() }),
+            Principal::System => return Err(ErrorCode::InternalService.into()),
+        };
+        let before = session.map(|session| &session.claims);
+        Ok(Self {
+            access_key: draw_id(account)?,
+            // Nothing is signed in such a session.
+            secret: Plaintext::new(Vec::new()),
+            account,
+            holder,
+            begun_on: 0,
+            // A policy that revokes sessions by their age must find this one as old as its source.
+            begun: before.map_or(now, |before| before.begun),
+            ends: before.map_or(Timestamp::from_millis(u64::MAX), |before| before.ends),
+            mfa: before.and_then(|before| before.mfa),
+            certificate: before.and_then(|before| before.certificate.clone()),
+            source_identity: before.and_then(|before| before.source_identity.clone()),
+            tags: before.map(|before| before.tags.clone()).unwrap_or_default(),
+            transitive: before.map(|before| before.transitive.clone()).unwrap_or_default(),
+            policy: before.and_then(|before| before.policy.clone()),
+            policies: before.map(|before| before.policies.clone()).unwrap_or_default(),
+            federation: before.and_then(|before| before.federation.clone()),
+        })
+    }
+
+    /// Seals a ticket.
+    ///
+    /// # Errors
+    /// PackedPolicyTooLarge.
+    pub(crate) fn ticket(
+        &self,
+        barrier: &Barrier,
+        state: &State,
+        purpose: Purpose,
+        terms: ConsoleTerms,
+    ) -> Result<Plaintext, ApiError> {
+        let bytes = Zeroizing::new([&terms.encode()[..], &self.encode()].concat());
+        let sealed = barrier.seal(SealedKind::ConsoleTicket, &name(state.lineage(), purpose), &bytes);
+        let ticket = Plaintext::new(URL_SAFE_NO_PAD.encode(sealed).into_bytes());
+        if ticket.len() <= TICKET_BYTES {
+            Ok(ticket)
+        } else {
+            Err(ApiError::new(ErrorCode::PackedPolicyTooLarge, TOO_LARGE))
+        }
+    }
+}
+
+fn name(lineage: Option<Lineage>, purpose: Purpose) -> Vec<u8> {
+    [&[purpose as u8], name_of(lineage.as_ref())].concat()
+}

@@ -1,0 +1,143 @@
+// Texts of users stay texts, and forms, hosts and cookies that are not the console's own are refused.
+"use strict";
+
+const { spawn } = require("node:child_process");
+const { X509Certificate } = require("node:crypto");
+const { once } = require("node:events");
+const fs = require("node:fs");
+const http = require("node:http");
+const tls = require("node:tls");
+const { assert, checkHeaders, conclave, consoles, nodes, open, python, run, secretUrl, secrets, signedIn } = require("./kit.cjs");
+
+const CORES = [
+  "<script>alert(1)</script>", "<img src=/injected onerror=alert(1)>", '<b hx-post="/injected" hx-trigger="load">x</b>', "javascript:alert(1)",
+  "{{ 7*7 }} {% raw %} ${7*7}", "\u202egnp.exe \u0645\u0631\u062d\u0628\u0627", "<meta http-equiv=refresh content=0;url=/injected>",
+  "<form id=link action=/injected><button>", "<link rel=stylesheet href=/injected>", "&lt;b&gt; &amp; =cmd|' /C calc'!A0",
+];
+const TEXTS = ["", '">', "'>", "</textarea>", "</title></pre>"].flatMap((start) => CORES.map((core) => start + core));
+const legal = (text, others) => text.replace(others, "").slice(0, 50);
+
+async function texts() {
+  const page = await signedIn();
+  const users = TEXTS.map((text, place) => `${legal(text, /[^\w+=,.@-]/g)}${place}`);
+  python(`
+for user, text in json.loads(${JSON.stringify(JSON.stringify(users.map((user, place) => [user, TEXTS[place]])))}):
+    iam.create_user(UserName=user)
+    statement = {"Effect": "Allow", "Action": "secretsmanager:*", "Resource": "*", "Condition": {"StringEquals": {"aws:UserAgent": text.encode("ascii", "ignore").decode().replace("$", "")}}}
+    iam.put_user_policy(UserName=user, PolicyName="p", PolicyDocument=json.dumps({"Version": "2012-10-17", "Statement": [statement]}))`);
+  const visit = async (url) => {
+    await page.goto(url);
+    assert.equal(await page.locator("main :is(script, img, link, meta, [hx-post], #link), a[href^=javascript]").count(), 0, url);
+  };
+  for (const [place, text] of TEXTS.entries()) {
+    const [Name, tag] = [`${legal(text, /[^\w/+=.@-]/g)}/../${place}`, legal(text, /[^\p{L}\p{N} _.:/=+@-]/gu)];
+    await secrets.createSecret({ Name, Description: text, SecretString: JSON.stringify({ [text]: text }), Tags: [{ Key: `k${tag}`, Value: tag }] });
+    const Condition = { StringEquals: { "aws:UserAgent": text.replace(/[^ -~]|\$/g, "") } };
+    const Statement = [{ Effect: "Allow", Principal: { AWS: "123456789012" }, Action: "secretsmanager:DescribeSecret", Resource: "*", Condition }];
+    const ResourcePolicy = JSON.stringify({ Version: "2012-10-17", Statement });
+    await secrets.putResourcePolicy({ SecretId: Name, ResourcePolicy });
+    await visit(secretUrl(Name));
+    await page.button("Show").click();
+    await page.link("Hide").waitFor();
+    assert.deepEqual((await page.getByRole("cell").allTextContents()).slice(0, 2), [text, text]);
+    // The other pages have the same escaping, so each sees every fifth text.
+    const query = encodeURIComponent(text);
+    const others = [
+      async () => visit(secretUrl(Name, "more")).then(async () => assert.equal(await page.textbox("Description").inputValue(), text)),
+      async () => visit(secretUrl(Name, "access")).then(async () => assert.equal(await page.getByRole("textbox").inputValue(), ResourcePolicy)),
+      () => visit(`/person?kind=user&name=${encodeURIComponent(users[place])}`),
+      () => visit(`/us-east-1/secrets?q=${query}&tag=${query}&prefix=${query}&done=${query}`).then(() => visit(`/audit?user=${query}&secret=${query}`)),
+      () => visit(secretUrl(text)).then(() => visit(`/sign-in?next=${query}&with=key`)),
+    ];
+    await others[(place + Math.floor(place / CORES.length)) % others.length]();
+  }
+  for (const url of ["/us-east-1/secrets", "/people", "/audit", "/usage?by=principal", "/nowhere", "/mars-1/secrets", "/assets/x"]) await visit(url);
+  assert.deepEqual(page.requests.filter((request) => new URL(request.url()).pathname === "/injected"), []);
+}
+
+function ask(path, options = {}, body = "") {
+  return new Promise((resolve, reject) => {
+    const request = http.request(consoles[0] + path, options, (response) => (checkHeaders(path, response.headers), resolve(response.resume())));
+    request.on("error", reject).end(body);
+  });
+}
+
+async function strangers() {
+  await secrets.createSecret({ Name: "kept", SecretString: "x" });
+  const [action, fields] = [secretUrl("kept", "more"), { do: "delete", confirm: "kept", days: "7" }];
+  const inputs = Object.entries(fields).map(([name, value]) => `<input name=${name} value=${value}>`).join("");
+  const html = `<a href="${consoles[0]}${secretUrl("kept")}">Ticket</a><form method=post action="${consoles[0]}${action}">${inputs}<button>Send</button></form>`;
+  const server = http.createServer((_, response) => response.setHeader("content-type", "text/html").end(html)).listen(0, "127.0.0.1").unref();
+  await once(server, "listening");
+  const others = ["127.0.0.1", "stranger.test"].map((host) => `http://${host}:${server.address().port}`);
+  const rebound = consoles[0].replace("127.0.0.1", "stranger.test");
+  const page = await signedIn({ others: [...others, rebound] });
+  for (const origin of others) {
+    await page.goto(origin);
+    const [answer] = await Promise.all([page.waitForResponse(/secret\?/), page.send("Send")]);
+    assert.equal(answer.status(), 403, origin);
+  }
+  await page.goto(others[1]);
+  await page.link("Ticket").click();
+  await page.heading("kept").waitFor();
+  assert.equal((await page.goto(rebound)).status(), 421);
+
+  const [{ name, value }] = await page.context().cookies();
+  const post = (headers) => ask(action, { method: "POST", headers: { cookie: `${name}=${value}`, ...headers } }, `${new URLSearchParams(fields)}`);
+  for (const headers of [{}, { "sec-fetch-site": "same-origin" }, { origin: consoles[0] }, { origin: "null", "sec-fetch-site": "same-origin" }]) {
+    assert.equal((await post(headers)).statusCode, 403);
+  }
+  await ask(`${action}&${new URLSearchParams(fields)}`, { headers: { cookie: `${name}=${value}` } });
+  assert.equal((await secrets.describeSecret({ SecretId: "kept" })).DeletedDate, undefined);
+  assert.equal((await post({ origin: consoles[0], "sec-fetch-site": "same-origin" })).statusCode, 303);
+  assert.notEqual((await secrets.describeSecret({ SecretId: "kept" })).DeletedDate, undefined);
+
+  const link = new URL(conclave("console", "--print")).searchParams.get("token");
+  for (const token of [python(`print(sts.get_session_token()["Credentials"]["SessionToken"])`), link, value.slice(0, -4), "x"]) {
+    const answer = await ask("/people", { headers: { cookie: `${name}=${token}` } });
+    assert.equal(answer.headers.location, "/sign-in?next=%2Fpeople");
+  }
+  return { name, value };
+}
+
+/** Starts the node again with TLS, as it runs outside `dev`. */
+async function overTls({ name, value }) {
+  const [node] = nodes();
+  process.kill(node.pid, "SIGKILL");
+  const config = `${node.data_dir}/../conclave.toml`;
+  const start = () => spawn(process.env.CONCLAVE_BIN, ["server", "--config", config], { env: { CONCLAVE_CONSOLE_LISTEN: node.console_addr }, stdio: "ignore" });
+  let [server, fingerprint] = [start()];
+  try {
+    for (let tries = 0; !fingerprint; tries += 1) {
+      await new Promise((resolve) => setTimeout(resolve, 200));
+      // The killed process may still have had the ports.
+      if (server.exitCode !== null) server = start();
+      try {
+        fingerprint = conclave("console", "--fingerprint");
+      } catch (error) {
+        if (tries === 20) throw error;
+      }
+    }
+    const origin = consoles[0].replace("http:", "https:");
+    const socket = tls.connect({ host: "127.0.0.1", port: new URL(origin).port, ca: fs.readFileSync(process.env.AWS_CA_BUNDLE) });
+    await once(socket, "secureConnect");
+    assert.equal(new X509Certificate(socket.getPeerCertificate().raw).fingerprint256, fingerprint);
+    socket.destroy();
+    const page = await open({ others: [origin], ignoreHTTPSErrors: true });
+    await page.goto(conclave("console", "--print"));
+    await page.heading("Secrets").waitFor();
+    assert(page.url().startsWith(origin));
+    await page.context().addCookies([{ name, value, url: origin, secure: true }]);
+    await page.goto(origin + secretUrl("kept"));
+    await page.send("Restore");
+    await page.sees("Deletion cancelled.");
+  } finally {
+    server.kill("SIGKILL");
+  }
+}
+
+run(async () => {
+  await texts();
+  await overTls(await strangers());
+  return { texts: TEXTS.length };
+});

@@ -1,0 +1,108 @@
+// What the tests of the console share: a browser that notes all that must never happen, and the other clients.
+// Elements are found by role and visible name.
+"use strict";
+
+const assert = require("node:assert/strict");
+const { execFileSync } = require("node:child_process");
+const { SecretsManager } = require("@aws-sdk/client-secrets-manager");
+const { chromium } = require("playwright-core");
+
+const { CONCLAVE_BIN, PYTHON, CHROMIUM, CLUSTER_DIR, CANARY } = process.env;
+const nodes = () => require(`${CLUSTER_DIR}/nodes.json`);
+const consoles = nodes().map((node) => `http://${node.console_addr}`);
+const secrets = new SecretsManager({ maxAttempts: 10 });
+const HEADERS = {
+  "content-security-policy":
+    "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'",
+  "x-content-type-options": "nosniff",
+  "cross-origin-opener-policy": "same-origin",
+  "referrer-policy": "no-referrer",
+};
+
+const conclave = (...words) => execFileSync(CONCLAVE_BIN, words, { encoding: "utf8" }).trim();
+const conclaveJson = (...words) => JSON.parse(conclave(...words, "--output", "json"));
+/** Runs Python with the clients `iam`, `kms` and `sts`, and returns what it prints. */
+const python = (text) =>
+  execFileSync(PYTHON, ["-c", `import boto3, json\niam, kms, sts = map(boto3.client, ["iam", "kms", "sts"])\n${text}`], { encoding: "utf8" }).trim();
+
+let browser;
+const faults = [];
+
+function checkHeaders(url, headers) {
+  for (const [name, value] of Object.entries(HEADERS)) if (headers[name] !== value) faults.push(`${url} lacks ${name}`);
+  if (!url.includes("/assets/") && headers["cache-control"] !== "no-store") faults.push(`${url} may be stored`);
+  if (headers["access-control-allow-origin"] || headers["content-encoding"]) faults.push(`${url} has CORS or is compressed`);
+}
+
+/** A tab in a browser of its own. `page.requests` has all that it has sent. `others` are origins that it may ask too. */
+async function open({ others = [], ...options } = {}) {
+  const context = await browser.newContext({ baseURL: consoles[0], viewport: { width: 1280, height: 800 }, ...options });
+  context.setDefaultTimeout(30_000);
+  const page = await context.newPage();
+  const isOwn = (url) => consoles.includes(new URL(url).origin);
+  page.requests = [];
+  page.on("request", (request) => {
+    page.requests.push(request);
+    if (!isOwn(request.url()) && !others.includes(new URL(request.url()).origin)) faults.push(`a request to ${request.url()}`);
+    if (request.url().includes(CANARY)) faults.push(`a value in ${request.url()}`);
+  });
+  page.on("response", (response) => isOwn(response.url()) && checkHeaders(response.url(), response.headers()));
+  page.on("dialog", (dialog) => (faults.push(`a dialog: ${dialog.message()}`), dialog.dismiss()));
+  page.on("pageerror", (error) => faults.push(`the script has failed: ${error.stack}`));
+  page.on("console", (message) => /Content.Security.Policy/i.test(message.text()) && faults.push(message.text()));
+  for (const role of ["link", "button", "textbox", "radio", "checkbox", "combobox", "heading"]) {
+    page[role] = (name) => page.getByRole(role, { name, exact: true });
+  }
+  page.sees = (text) => page.getByText(text).filter({ visible: true }).first().waitFor();
+  /** Presses a button or follows a link, and waits for the next page. */
+  page.send = async (name, role = "button") => {
+    await Promise.all([page.waitForEvent("load"), page[role](name).first().click()]);
+  };
+  return page;
+}
+
+/** The same, signed in as root by a link. */
+async function signedIn(options = {}) {
+  const page = await open(options);
+  await page.goto(conclave("console", "--print", "--endpoints", nodes()[0].client_addr));
+  if (options.javaScriptEnabled === false) await page.button("Sign in").click();
+  await page.heading("Secrets").waitFor();
+  return page;
+}
+
+async function signIn(page, user, password, more = {}) {
+  for (const [label, text] of Object.entries({ "User name": user, Password: password, ...more })) {
+    await page.getByLabel(label, { exact: true }).fill(text);
+  }
+  await page.send("Sign in");
+}
+
+const secretUrl = (name, tab = "value") => `/us-east-1/secret?${new URLSearchParams({ name, tab })}`;
+const valueOf = async (SecretId) => (await secrets.getSecretValue({ SecretId })).SecretString;
+const versionsOf = async (SecretId) => (await secrets.listSecretVersionIds({ SecretId, IncludeDeprecated: true })).Versions.length;
+
+/** Runs a test, and prints what it returns as JSON. */
+function run(test) {
+  (async () => {
+    // No name but the test's own resolves.
+    const args = ["--host-resolver-rules=MAP stranger.test 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"];
+    browser = await chromium.launch({ executablePath: CHROMIUM, args });
+    try {
+      const figures = await test();
+      assert.deepEqual(faults, []);
+      console.log(JSON.stringify(figures ?? {}));
+    } catch (error) {
+      for (const page of browser.contexts().flatMap((context) => context.pages())) {
+        console.error(page.url(), (await page.locator("body").innerText().catch(() => "")).slice(0, 1500));
+      }
+      console.error(error, faults);
+      process.exitCode = 1;
+    } finally {
+      await browser.close();
+    }
+  })();
+}
+
+module.exports = {
+  CANARY, assert, checkHeaders, conclave, conclaveJson, consoles, nodes, open, python, run, secretUrl, secrets, signIn, signedIn, valueOf, versionsOf,
+};

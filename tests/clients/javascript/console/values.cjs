@@ -1,0 +1,136 @@
+// A value is in the page only while it is shown, and an edit never overwrites another one.
+"use strict";
+
+const { CANARY, assert, conclave, consoles, open, run, secretUrl, secrets, signedIn, valueOf, versionsOf } = require("./kit.cjs");
+
+async function showing() {
+  const text = `{"user":"app","password":"${CANARY}"}`;
+  await secrets.createSecret({ Name: "shown", SecretString: text });
+  const page = await signedIn({ permissions: ["clipboard-read", "clipboard-write"] });
+  const bodies = [];
+  page.on("response", (response) => bodies.push(response.text().catch(() => "")));
+  const hasNone = async (when) => {
+    const kept = await page.evaluate(() => JSON.stringify([localStorage, sessionStorage, document.cookie, history.state]));
+    assert(!(kept + (await page.content())).includes(CANARY), when);
+  };
+  const show = () => page.button("Show").click().then(() => page.sees(CANARY));
+  const clipboard = () => page.evaluate(() => navigator.clipboard.readText());
+
+  await page.clock.install();
+  await page.goto(secretUrl("shown"));
+  await page.button("List keys only").click();
+  await page.button("Copy password").waitFor();
+  await hasNone("before Show");
+  assert(!(await Promise.all(bodies)).join().includes(CANARY));
+
+  await page.button("Copy password").click();
+  await page.sees("Copied, and not shown.");
+  assert.equal(await clipboard(), CANARY);
+  await hasNone("after Copy");
+  await page.button("Clear clipboard").click();
+  await page.sees("The clipboard is cleared.");
+  assert.equal(await clipboard(), "");
+
+  await page.button("Show user").click();
+  await page.link("Hide").waitFor();
+  await hasNone("another key is shown");
+  await show();
+  await page.clock.fastForward(30_000);
+  await hasNone("after 30 s");
+  await show();
+  await page.keyboard.press("Escape");
+  await hasNone("after Esc");
+  await show();
+  await page.evaluate(() => {
+    // A browser without a window never hides a tab.
+    Object.defineProperty(document, "hidden", { value: true, configurable: true });
+    document.dispatchEvent(new Event("visibilitychange"));
+    delete document.hidden;
+  });
+  await hasNone("in a hidden tab");
+  await show();
+  await page.send("Versions", "link");
+  await page.goBack();
+  await hasNone("after Back");
+
+  await show();
+  const cookies = await page.context().cookies();
+  assert.deepEqual(cookies.map(({ name, secure, httpOnly, sameSite }) => [name, secure, httpOnly, sameSite]), [["__Host-conclave", true, true, "Strict"]]);
+  await page.getByRole("banner").getByText("root", { exact: true }).click();
+  await page.send("Sign out");
+  await page.goBack();
+  await page.heading("Sign in").waitFor();
+  await hasNone("after signing out");
+  const thief = await open();
+  await thief.context().addCookies(cookies);
+  await thief.goto(consoles[0]);
+  await thief.heading("Sign in").waitFor();
+}
+
+async function editing() {
+  await secrets.createSecret({ Name: "edited", SecretString: '{"z": 1.10, "a": "old"}' });
+  const pages = [await signedIn(), await signedIn()];
+  for (const [place, page] of pages.entries()) {
+    await page.goto(secretUrl("edited"));
+    await page.send("Edit");
+    await page.send("Edit as plaintext");
+    assert.equal(await page.textbox("New value").inputValue(), '{"z": 1.10, "a": "old"}');
+    await page.textbox("New value").fill(`{"z": 1.10,\n"a": "of browser ${place}"}`);
+    await page.send("Review changes");
+    await page.getByRole("row", { name: `~ changed a old of browser ${place}` }).waitFor();
+  }
+  await pages[0].send("Save");
+  await pages[1].send("Save");
+  await pages[1].sees("The secret has changed since you began: version 2 by root.");
+  assert.match(await pages[1].textbox("New value").inputValue(), /of browser 1/);
+  assert.match(await pages[1].textbox("Current value").inputValue(), /of browser 0/);
+  assert.equal(await versionsOf("edited"), 2);
+  assert.equal(await valueOf("edited"), '{"z": 1.10,\n"a": "of browser 0"}');
+  await pages[1].send("Save");
+  assert.match(await valueOf("edited"), /of browser 1/);
+
+  await pages[0].goto(secretUrl("edited", "versions"));
+  await pages[0].send("Compare");
+  await pages[0].getByRole("row", { name: "~ changed a hidden hidden" }).waitFor();
+  await pages[0].button("Show").click();
+  await pages[0].getByRole("row", { name: "~ changed a of browser 0 of browser 1" }).waitFor();
+}
+
+async function editingRows() {
+  await secrets.createSecret({ Name: "rows", SecretString: '{"port": 5432, "gone": "x", "pin": "1", "deep": {"a": [1.10]}}' });
+  const page = await signedIn();
+  await page.goto(secretUrl("rows"));
+  await page.send("Edit");
+  await page.send("Review changes");
+  await page.sees("The two values are the same.");
+  await page.textbox("Value").nth(0).fill("6432");
+  await page.textbox("Value").nth(2).fill("2");
+  await page.button("Remove").nth(1).click();
+  await page.button("Add row").click();
+  await page.textbox("Key").last().fill("pin");
+  await page.textbox("Value").last().fill(`two\n${CANARY}`);
+  await page.send("Review changes");
+  await page.sees("Each row needs a unique key.");
+  await page.textbox("Key").last().fill("note");
+  await page.send("Review changes");
+  await page.getByRole("row", { name: "- removed gone x" }).waitFor();
+  await page.send("Save");
+  assert.equal(await valueOf("rows"), `{"port":6432,"pin":"2","deep":{"a": [1.10]},"note":"two\\n${CANARY}"}`);
+}
+
+async function linking() {
+  const [link, first, second] = [conclave("console", "--print"), await open(), await open()];
+  await first.goto(link);
+  await first.heading("Secrets").waitFor();
+  await first.goto(conclave("console", "--print"));
+  await first.sees("Continue only if you made it yourself.");
+  await second.goto(link);
+  await second.sees("The link is good once");
+}
+
+run(async () => {
+  await showing();
+  await editing();
+  await editingRows();
+  await linking();
+});

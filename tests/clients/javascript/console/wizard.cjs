@@ -1,0 +1,127 @@
+// Stores secrets by the wizard: with a mouse, with the keyboard alone, and without JavaScript.
+"use strict";
+
+const { execFileSync } = require("node:child_process");
+const { CANARY, assert, python, run, secretUrl, secrets, signedIn, valueOf, versionsOf } = require("./kit.cjs");
+
+async function withMouse() {
+  const keyId = python(`key = kms.create_key()["KeyMetadata"]["KeyId"]; kms.create_alias(AliasName="alias/app", TargetKeyId=key); print(key)`);
+  const page = await signedIn();
+  await page.link("Secrets").click();
+  await page.link("Store a new secret").click();
+  await page.getByRole("radio", { name: "Other type of secret" }).check();
+  await page.button("Next").click();
+  assert(await page.textbox("Key").isVisible(), "no value, no next step");
+  await page.textbox("Key").fill("TwitterAPIKey");
+  await page.textbox("Value").fill(CANARY);
+  await page.getByRole("combobox", { name: "Encryption key" }).selectOption("app");
+  await page.button("Next").click();
+  await page.textbox("Secret name").fill("MyTestSecret");
+  await page.sees("The name is available.");
+  await page.button("Next").click();
+  await page.button("Next").click();
+  await page.sees('SecretId="MyTestSecret"');
+  const sample = await page.getByText("import boto3").textContent();
+  await page.button("Store").dblclick();
+  await page.sees("Secret stored.");
+
+  const printed = execFileSync(process.env.PYTHON, ["-c", sample], { encoding: "utf8" });
+  assert.deepEqual(JSON.parse(printed), { TwitterAPIKey: CANARY });
+  const withValue = page.requests.filter((request) => request.postData()?.includes(CANARY));
+  assert.equal(withValue.length, 1);
+  assert.equal(python(`print(kms.describe_key(KeyId="${(await secrets.describeSecret({ SecretId: "MyTestSecret" })).KmsKeyId}")["KeyMetadata"]["KeyId"])`), keyId);
+  // The same form again, as a browser without the script sends it on a double click.
+  const again = (body) => fetch("store", { method: "POST", body: new URLSearchParams(body) }).then((answer) => answer.url);
+  assert.match(await page.evaluate(again, withValue[0].postData()), /done=stored/);
+  assert.equal(await versionsOf("MyTestSecret"), 1);
+
+  await page.goto("/us-east-1/store");
+  await page.textbox("Key").evaluate((field) => {
+    const clipboardData = new DataTransfer();
+    clipboardData.setData("text", "# two\nA=1\r\nexport B='x=y'\n");
+    field.dispatchEvent(new ClipboardEvent("paste", { clipboardData, bubbles: true, cancelable: true }));
+  });
+  await page.getByRole("combobox", { name: "Encryption key" }).selectOption("Add new key");
+  await page.textbox("Alias").fill("pasted");
+  await page.button("Next").click();
+  await page.textbox("Secret name").fill("MyTestSecret");
+  await page.sees("A secret with this name already exists.");
+  await page.button("Next").click();
+  await page.textbox("Secret name").fill("prod/../pasted");
+  await page.textbox("Tags").fill("team=payments");
+  await page.button("Next").click();
+  await page.button("Next").click();
+  await page.send("Store");
+  await page.heading("prod/../pasted").waitFor();
+  assert.equal(await valueOf("prod/../pasted"), '{"A":"1","B":"x=y"}');
+}
+
+/** Presses Tab until an element has the focus. */
+async function tabTo(page, element) {
+  await element.waitFor();
+  for (let presses = 0; !(await element.evaluate((one) => one === document.activeElement)); presses += 1) {
+    assert(presses < 60, `Tab does not reach ${element}`);
+    await page.keyboard.press("Tab");
+  }
+}
+
+async function withKeyboard() {
+  const page = await signedIn();
+  const enter = (element, text = "") => tabTo(page, element).then(() => page.keyboard.type(text));
+  const press = (element) => enter(element).then(() => page.keyboard.press("Enter"));
+  await page.waitForLoadState();
+  await Promise.all([page.waitForEvent("load"), page.keyboard.press("n")]);
+  await enter(page.textbox("Key"), "token");
+  await enter(page.textbox("Value"), "first");
+  await press(page.button("Next"));
+  await enter(page.textbox("Secret name"), "by-keyboard\n");
+  await press(page.button("Next"));
+  await press(page.button("Store"));
+  await page.sees("Secret stored.");
+  await secrets.putSecretValue({ SecretId: "by-keyboard", SecretString: "second" });
+  await press(page.link("Versions"));
+  await press(page.button("Roll back to 1"));
+  await page.sees("Rolled back.");
+  assert.equal(await valueOf("by-keyboard"), '{"token":"first"}');
+}
+
+async function withoutScript() {
+  const page = await signedIn({ javaScriptEnabled: false });
+  await page.link("Store a new secret").click();
+  await page.getByRole("radio", { name: "Credentials for a database" }).check();
+  const typed = { "User name": "app", Password: CANARY, "Server address": "db.example.com", Port: "none", "Secret name": "no-script" };
+  for (const [name, text] of Object.entries(typed)) await page.textbox(name).fill(text);
+  await page.send("Store");
+  await page.sees("A port is a number");
+  await page.textbox("Port").fill("5432");
+  // A refusal leaves neither a secret nor a key behind.
+  const keys = () => python(`print(len(kms.list_keys()["Keys"]))`);
+  const [before, everybody] = [keys(), '{"Version":"2012-10-17","Statement":{"Effect":"Allow","Principal":"*","Action":"*","Resource":"*"}}'];
+  await page.getByRole("combobox", { name: "Encryption key" }).selectOption("Add new key");
+  await page.getByText("Resource permissions").click();
+  for (const [name, alias, policy] of [["no-script", "fresh", everybody], ["no-script", "app", ""], ["MyTestSecret", "fresh", ""]]) {
+    await page.textbox("Secret name").fill(name);
+    await page.textbox("Alias").fill(alias);
+    if (await page.textbox("Policy (JSON)").isVisible()) await page.textbox("Policy (JSON)").fill(policy);
+    await page.send("Store");
+    await page.getByRole("alert").waitFor();
+    assert.equal(keys(), before);
+    await assert.rejects(valueOf("no-script"), { name: "ResourceNotFoundException" });
+  }
+  await page.textbox("Secret name").fill("no-script");
+  await page.send("Store");
+  const stored = { engine: "postgres", host: "db.example.com", username: "app", password: CANARY, port: 5432 };
+  assert.deepEqual(JSON.parse(await valueOf("no-script")), stored);
+  await page.send("Show");
+  await page.sees(CANARY);
+  await secrets.putSecretValue({ SecretId: "no-script", SecretString: "second" });
+  await page.goto(secretUrl("no-script", "versions"));
+  await page.send("Roll back to 1");
+  assert.deepEqual(JSON.parse(await valueOf("no-script")), stored);
+}
+
+run(async () => {
+  await withMouse();
+  await withKeyboard();
+  await withoutScript();
+});
