@@ -22,6 +22,7 @@ const ETCD: &str = "--etcd";
 /// Compares with another build instead.
 const AGAINST: &str = "--against";
 const SESSIONS: &str = "sessions";
+const MONITORING: &str = "monitoring";
 const HELP: [&str; 3] = ["--help", "-h", "help"];
 
 #[derive(Debug, Args)]
@@ -33,7 +34,8 @@ pub(crate) struct BenchArgs {
     /// the processor time of each operation with ten times the data, `stored` the memory and disk that policies and
     /// deleted secrets take, `audit` lookups in a long audit trail, `audit-cost` the load against a build without that
     /// trail, `watch` the cost of watches, `backup` that of backups, `scale` many secrets, `sessions` gets with a
-    /// session token, `crypto` encryption and reads under a customer's key, `policies` reads by a user with policies.
+    /// session token, `monitoring` gets with metrics and alarms, `crypto` encryption and reads under a customer's key,
+    /// `policies` reads by a user with policies.
     #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
     options: Vec<OsString>,
 }
@@ -72,7 +74,7 @@ fn load(args: &BenchArgs) -> Result<()> {
     if !HELP.iter().any(|help| args.has(help)) {
         Step::cargo("build").args(["build", "--release", "--locked", "--package", "conclave"]).run()?;
         // Behind what is given, which may begin with `scale`.
-        if ![SESSIONS, WITHOUT_ETCD, ETCD, AGAINST].iter().any(|option| args.has(option)) {
+        if ![SESSIONS, MONITORING, WITHOUT_ETCD, ETCD, AGAINST].iter().any(|option| args.has(option)) {
             load = load.args([OsString::from(ETCD), etcd(&target)?.into()]);
         }
     }

@@ -48,6 +48,11 @@ impl Clusters {
         Ok(Self { conclave, etcd })
     }
 
+    /// Starts Conclave alone with further settings, empty.
+    pub(crate) fn with(settings: &[(&str, &str)]) -> Result<Self> {
+        Ok(Self { conclave: Cluster::start_with(NODES, &[&INSTALLED, settings].concat())?, etcd: None })
+    }
+
     /// Starts a cluster of another build of Conclave, empty.
     pub(crate) fn of_build(binary: &Path) -> Result<Self> {
         Ok(Self { conclave: Cluster::start_build(binary, NODES, &INSTALLED)?, etcd: None })

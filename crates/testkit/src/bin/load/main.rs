@@ -17,6 +17,7 @@ mod drive;
 mod etcd;
 mod etcd_client;
 mod meter;
+mod monitoring;
 mod report;
 mod scale;
 mod scale_report;
@@ -29,6 +30,7 @@ use anyhow::{Result, bail};
 use clap::{Parser, Subcommand};
 
 use args::{Args, Output};
+use monitoring::MonitoringArgs;
 use report::Report;
 use scale::ScaleArgs;
 use sessions::SessionArgs;
@@ -48,6 +50,8 @@ enum Task {
     Scale(ScaleArgs),
     /// Holds gets with the credentials of a session against those with a long-term key.
     Sessions(SessionArgs),
+    /// Holds gets with metrics and alarms against gets without them.
+    Monitoring(MonitoringArgs),
 }
 
 #[tokio::main]
@@ -57,6 +61,7 @@ async fn main() -> Result<()> {
         match task {
             Some(Task::Scale(args)) => Box::pin(run_scale(&args)).await,
             Some(Task::Sessions(args)) => Box::pin(sessions::run(&args)).await,
+            Some(Task::Monitoring(args)) => Box::pin(monitoring::run(&args)).await,
             None => Box::pin(run(&args.plan()?)).await,
         }
     };
