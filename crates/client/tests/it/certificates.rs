@@ -5,7 +5,8 @@ use std::path::Path;
 
 use client::{Client, Error, PutSecretValue, Why};
 
-use crate::server::{Node, Pki, Say};
+use crate::pki::Pki;
+use crate::server::{Node, Say};
 
 /// Writes a certificate and its key, and returns a client with these files.
 fn client(pki: &Pki, folder: &Path, uris: &[&str], last_year: i32, nodes: &[&Node]) -> Client {

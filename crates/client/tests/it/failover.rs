@@ -5,7 +5,8 @@ use std::time::Duration;
 use client::{Client, CreateSecret, Error, ErrorCode, PutSecretValue, SecretValue, UpdateSecret};
 use tonic::Code;
 
-use crate::server::{Link, Node, Pki, Say, dead};
+use crate::pki::Pki;
+use crate::server::{Link, Node, Say, dead};
 
 const UNAVAILABLE: Say = Say::Error(ErrorCode::ServiceUnavailable);
 const THROTTLED: Say = Say::Error(ErrorCode::Throttling);

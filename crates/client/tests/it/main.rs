@@ -5,6 +5,7 @@ mod cache;
 mod certificates;
 mod failover;
 mod operations;
+mod pki;
 mod readme;
 mod replication;
 mod resource_policies;

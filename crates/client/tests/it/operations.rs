@@ -7,7 +7,8 @@ use client::{
     ListSecretVersionIds, ListSecrets, PutSecretValue, Role, SecretValue, UpdateSecret, UpdateSecretVersionStage,
 };
 
-use crate::server::{ARN, Node, Pki, Say};
+use crate::pki::Pki;
+use crate::server::{ARN, Node, Say};
 
 fn created() -> SystemTime {
     SystemTime::UNIX_EPOCH + Duration::from_millis(1_727_176_691_830)

@@ -5,7 +5,8 @@ use std::time::{Duration, UNIX_EPOCH};
 use client::ReplicateSecretToRegions;
 use types::ErrorCode;
 
-use crate::server::{ARN, Node, Pki, Say};
+use crate::pki::Pki;
+use crate::server::{ARN, Node, Say};
 
 const UNKNOWN: Say = Say::Error(ErrorCode::OutcomeUnknown);
 

@@ -2,7 +2,8 @@
 
 use client::PutResourcePolicy;
 
-use crate::server::{ARN, Node, Pki};
+use crate::pki::Pki;
+use crate::server::{ARN, Node};
 
 #[tokio::test]
 async fn policies_go_out_and_come_back_as_they_are() {

@@ -2,7 +2,8 @@
 
 use client::RotateSecret;
 
-use crate::server::{ARN, Node, Pki};
+use crate::pki::Pki;
+use crate::server::{ARN, Node};
 
 #[tokio::test]
 async fn a_rotation_is_named_by_its_token_and_can_be_cancelled() {

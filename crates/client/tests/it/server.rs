@@ -1,10 +1,9 @@
 //! A node that answers what a test tells it to, over real TLS.
 
 use std::collections::VecDeque;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Mutex};
 
-use client::Client;
 use futures_util::stream::poll_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto;
@@ -15,11 +14,7 @@ use proto::prost_types::Timestamp;
 use proto::secrets::v1 as pb;
 use proto::secrets::v1::secrets_server::{Secrets, SecretsServer};
 use proto::{REGION_METADATA, to_wire_error};
-use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, SanType, date_time_ymd};
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use rustls::server::WebPkiClientVerifier;
-use rustls::{RootCertStore, ServerConfig, crypto};
+use rustls::pki_types::CertificateDer;
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::{mpsc, watch};
@@ -31,69 +26,10 @@ use types::ErrorCode;
 use types::consistency::CONSISTENCY_HEADER;
 use x509_parser::prelude::{FromDer, GeneralName, X509Certificate};
 
+use crate::pki::Pki;
+
 pub(crate) const ARN: &str = "arn:aws:secretsmanager:us-east-1:123456789012:secret:prod/db-AbCdEf";
 pub(crate) const CREATED: Timestamp = Timestamp { seconds: 1_727_176_691, nanos: 830_000_000 };
-
-/// A CA, with an identity for nodes and one for clients.
-pub(crate) struct Pki {
-    ca_pem: String,
-    issuer: Issuer<'static, KeyPair>,
-}
-
-impl Pki {
-    pub(crate) fn new() -> Self {
-        let mut ca = CertificateParams::new(Vec::<String>::new()).unwrap();
-        ca.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        ca.distinguished_name.push(DnType::CommonName, "test CA");
-        let key = KeyPair::generate().unwrap();
-        let ca_pem = ca.self_signed(&key).unwrap().pem();
-        Self { ca_pem, issuer: Issuer::new(ca, key) }
-    }
-
-    /// Certificate and key, PEM.
-    fn identity(&self) -> (String, String) {
-        self.identity_of(&["spiffe://corp/billing"], 4096)
-    }
-
-    /// The same with these URIs, to the end of a year.
-    pub(crate) fn identity_of(&self, uris: &[&str], last_year: i32) -> (String, String) {
-        let mut leaf = CertificateParams::new(Vec::<String>::new()).unwrap();
-        leaf.subject_alt_names = vec![SanType::IpAddress(IpAddr::V4(Ipv4Addr::LOCALHOST))];
-        leaf.subject_alt_names.extend(uris.iter().map(|uri| SanType::URI((*uri).try_into().unwrap())));
-        leaf.not_after = date_time_ymd(last_year, 12, 31);
-        let key = KeyPair::generate().unwrap();
-        (leaf.signed_by(&key, &self.issuer).unwrap().pem(), key.serialize_pem())
-    }
-
-    fn server_config(&self) -> ServerConfig {
-        let provider = Arc::new(crypto::aws_lc_rs::default_provider());
-        let mut roots = RootCertStore::empty();
-        roots.add(CertificateDer::from_pem_slice(self.ca_pem.as_bytes()).unwrap()).unwrap();
-        let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider.clone()).build().unwrap();
-        let (certificate, key) = self.identity();
-        let mut config = ServerConfig::builder_with_provider(provider)
-            .with_safe_default_protocol_versions()
-            .unwrap()
-            .with_client_cert_verifier(verifier)
-            .with_single_cert(
-                vec![CertificateDer::from_pem_slice(certificate.as_bytes()).unwrap()],
-                PrivateKeyDer::from_pem_slice(key.as_bytes()).unwrap(),
-            )
-            .unwrap();
-        config.alpn_protocols = vec![b"h2".to_vec()];
-        config
-    }
-
-    /// A client that begins at the first of these endpoints.
-    pub(crate) fn client(&self, endpoints: &[SocketAddr]) -> client::Builder {
-        let (certificate, key) = self.identity();
-        Client::builder()
-            .endpoints(endpoints.iter().map(ToString::to_string))
-            .in_order()
-            .ca_pem(&self.ca_pem)
-            .identity_pem(certificate, key)
-    }
-}
 
 /// An address without a listener. The port stays taken, so that no other test listens there.
 pub(crate) fn dead() -> SocketAddr {

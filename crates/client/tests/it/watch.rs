@@ -4,7 +4,8 @@ use client::{Client, Error, ErrorCode, WatchEvent, WatchPosition, WatchSecrets};
 use proto::secrets::v1 as pb;
 use proto::secrets::v1::watch_secrets_response::Event;
 
-use crate::server::{ARN, CREATED, Node, Pki, Say, Watching, dead};
+use crate::pki::Pki;
+use crate::server::{ARN, CREATED, Node, Say, Watching, dead};
 
 impl Watching {
     fn tell(&self, index: u64, event: Event) {
