@@ -28,7 +28,7 @@ pub use gauges::{Gauge, Gauges};
 pub use number::{decimal, float};
 pub use pattern::{Pattern, Selector, Text};
 pub use report::{GroupBy, Line, Prices, Report, TrialKind, report};
-pub use rule::{Rule, children_of, evaluate_composite, leads_to};
+pub use rule::{Rule, children_of, evaluate_composite, leads_to, parents_after};
 pub use statistics::{Statistic, periods, series_of};
 pub use tally::Tally;
 pub use words::{COMPARISONS, MISSING_DATA, NO_UNIT, STATES, UNITS, iso_8601, word_of};

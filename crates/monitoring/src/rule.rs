@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use serde_json::json;
-use state::{Alarm, AlarmState, Monitoring, Watched};
-use types::Namespace;
+use state::{Alarm, AlarmState, AlarmStatus, Monitoring, Watched};
+use types::{Namespace, Timestamp};
 
 use crate::change::NewState;
 use crate::words::{STATES, with_offset};
@@ -99,15 +99,36 @@ pub fn leads_to<'a>(all: &'a Monitoring, mut open: Vec<&'a Arc<Alarm>>, name: &s
 /// The next state of a composite alarm; `None` if its present one stays. A state that was set by hand stays until a
 /// child changes, and an alarm that watches itself is not evaluated.
 pub fn evaluate_composite(all: &Monitoring, alarm: &Alarm) -> Option<NewState> {
-    let holds = rule_of(alarm)?.holds(&|name| all.alarm(&alarm.home, name).map(|child| child.status.value));
+    evaluate_with(all, alarm, &children_of(all, alarm))
+}
+
+/// The composite alarms whose states change when `child` takes a state now, each with its next state.
+pub fn parents_after<'a>(
+    all: &'a Monitoring,
+    child: &Alarm,
+    (value, now): (AlarmState, Timestamp),
+) -> impl Iterator<Item = (&'a Arc<Alarm>, NewState)> {
+    let has_changed = value != child.status.value;
+    let status = AlarmStatus { value, updated: now, transitioned: now, ..child.status.clone() };
+    let changed = Arc::new(Alarm { status, ..child.clone() });
+    all.alarms_from(&child.home, "").filter(move |_| has_changed).filter_map(move |parent| {
+        let mut children = children_of(all, parent);
+        *children.iter_mut().find(|known| known.uid == changed.uid)? = &changed;
+        Some((parent, evaluate_with(all, parent, &children)?))
+    })
+}
+
+fn evaluate_with(all: &Monitoring, alarm: &Alarm, children: &[&Arc<Alarm>]) -> Option<NewState> {
+    let state_of = |name: &str| children.iter().find(|child| *child.name == *name).map(|child| child.status.value);
+    let holds = rule_of(alarm)?.holds(&state_of);
     let value = if holds { AlarmState::Alarm } else { AlarmState::Ok };
     if value == alarm.status.value {
         return None;
     }
-    let children = children_of(all, alarm);
     let mut changed: Vec<_> =
         children.iter().filter(|child| child.status.transitioned >= alarm.status.updated).collect();
-    if (changed.is_empty() && alarm.configured < alarm.status.updated) || leads_to(all, children.clone(), &alarm.name) {
+    if (changed.is_empty() && alarm.configured < alarm.status.updated) || leads_to(all, children.to_vec(), &alarm.name)
+    {
         return None;
     }
     changed.sort_by_key(|child| std::cmp::Reverse(child.status.transitioned));

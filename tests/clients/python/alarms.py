@@ -83,7 +83,10 @@ def alarms(client, name, topic):
     kinds = ''.join(item['HistoryItemType'][0] for item in history)
     assert kinds == 'CSACSSC', history
     client.get_waiter('composite_alarm_exists').wait(
-        AlarmNames=[parent], AlarmTypes=['CompositeAlarm'], StateValue='ALARM', WaiterConfig={'Delay': 0.2, 'MaxAttempts': 150})
+        AlarmNames=[parent], AlarmTypes=['CompositeAlarm'], StateValue='ALARM', WaiterConfig={'MaxAttempts': 1})
+    # The parent has followed each state, however short it was.
+    changes = client.describe_alarm_history(AlarmName=parent, AlarmTypes=['CompositeAlarm'], HistoryItemType='StateUpdate')
+    assert [item['HistorySummary'].split()[-1] for item in changes['AlarmHistoryItems'][:3]] == ['ALARM', 'OK', 'ALARM'], changes
     for call, request in [
         (client.delete_alarms, {'AlarmNames': [name]}),
         (client.put_composite_alarm, {'AlarmName': parent, 'AlarmRule': f'OK("{parent}")'}),

@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use ::monitoring::{COMPARISONS, MISSING_DATA, NewState, Rule, STATES, Statistic, children_of, leads_to};
+use ::monitoring::{
+    COMPARISONS, MISSING_DATA, NewState, Rule, STATES, Statistic, children_of, leads_to, parents_after,
+};
 use state::{Alarm, AlarmChange, AlarmEdit, AlarmTerms, Command, EditAlarms, MetricWatch, NewAlarm, Watched};
 use types::{AccountId, ApiError, ErrorCode, Namespace, Region};
 
@@ -23,6 +25,8 @@ use crate::shape::Constraints;
 const ACTIONS: usize = 5;
 /// Alarms that one request names.
 pub(super) const NAMES: usize = 100;
+/// Composite alarms that change together with a child. The leader's next evaluation changes the others.
+const PARENTS_AT_ONCE: usize = 16;
 const HOUR: i64 = 60 * 60;
 
 use_case! {
@@ -229,7 +233,11 @@ fn new_state(input: SetAlarmStateInput, home: &Namespace) -> Result<On<NewState>
 fn set_state(request: &On<NewState>, view: &View<'_>) -> Result<Option<Command>, ApiError> {
     // AWS sends no message.
     let alarm = request.subject.find_alarm(view).ok_or_else(|| ApiError::new(ErrorCode::NotFound, ""))?;
-    Ok(edit(view, vec![request.asked.clone().edit(alarm, new_id(), view.now)]))
+    // Composite alarms follow in the same change, so that they miss no state that lasts only a moment.
+    let parents =
+        parents_after(view.state().monitoring(), alarm, (request.asked.value, view.now)).take(PARENTS_AT_ONCE);
+    let changes = [(alarm, request.asked.clone())].into_iter().chain(parents);
+    Ok(edit(view, changes.map(|(alarm, next)| next.edit(alarm, new_id(), view.now)).collect()))
 }
 
 fn named(names: Option<Vec<String>>, home: &Namespace) -> Result<Named, ApiError> {
