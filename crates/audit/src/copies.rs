@@ -1,8 +1,8 @@
 //! Copies: every member of the cluster has the records of all nodes, so that each answers a search alone, and a lost
 //! disk loses no more than what was not copied yet.
 //!
-//! A node asks each peer for the records after those that it has, whichever node they are of. They travel as parcels,
-//! sealed by the cluster's barrier, since each node has terms of its own for its files.
+//! A node asks each peer for the records after those that it has: the peer's own, and those of nodes that do not answer.
+//! They travel as parcels, sealed by the cluster's barrier, since each node has terms of its own for its files.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -35,6 +35,13 @@ pub struct Parcel {
     pub first: u64,
     /// The records, sealed by the cluster's barrier.
     pub sealed: Bytes,
+}
+
+impl Parcel {
+    /// Tells whether an answer has ended for its size, so that the peer may have had more.
+    pub fn fill_an_answer(parcels: &[Self]) -> bool {
+        parcels.iter().map(|parcel| parcel.sealed.len()).sum::<usize>() >= ANSWER_BYTES
+    }
 }
 
 impl std::fmt::Debug for Parcel {

@@ -109,11 +109,19 @@ pub(super) async fn keep_anchors(replica: Replica, trail: Arc<NodeTrail>) {
 pub(super) async fn keep_copies(replica: Replica, trail: Arc<NodeTrail>) {
     // Nodes whose trails were changed after they had been copied. What is here of them is the proof.
     let mut changed = BTreeSet::new();
+    // Members that gave their own records the last time. A third node would have to unpack them and pack them again.
+    let mut answering = BTreeSet::new();
     loop {
         tokio::time::sleep(COPY_EVERY).await;
-        for peer in replica.members().into_keys().filter(|peer| *peer != replica.id()) {
-            if let Err(error) = copy_from(&replica, &trail, peer, &mut changed).await {
-                tracing::debug!(%peer, error = format!("{error:#}"), "the audit trail of a peer is not copied now");
+        let members = replica.members();
+        answering.retain(|peer| members.contains_key(peer));
+        for peer in members.into_keys().filter(|peer| *peer != replica.id()) {
+            answering.remove(&peer);
+            match copy_from(&replica, &trail, peer, &answering, &mut changed).await {
+                Ok(()) => drop(answering.insert(peer)),
+                Err(error) => {
+                    tracing::debug!(%peer, error = format!("{error:#}"), "the audit trail of a peer is not copied now");
+                }
             }
         }
     }
@@ -123,20 +131,23 @@ async fn copy_from(
     replica: &Replica,
     trail: &Arc<NodeTrail>,
     peer: NodeId,
+    left_out: &BTreeSet<NodeId>,
     changed: &mut BTreeSet<NodeId>,
 ) -> anyhow::Result<()> {
     for _ in 0..ANSWERS_AT_ONCE {
         let mut known = trail.ends();
-        known.extend(changed.iter().chain([&replica.id()]).map(|node| (*node, u64::MAX)));
+        known.extend(changed.iter().chain(left_out).chain([&replica.id()]).map(|node| (*node, u64::MAX)));
         let parcels = replica.peer_trail(peer, &known, trail.keeps_packed()).await?;
         if parcels.is_empty() {
             return Ok(());
         }
         let parcel = |TrailParcel { node, first, sealed }| Parcel { node, first, sealed };
         let parcels: Vec<Parcel> = parcels.into_iter().map(parcel).collect();
-        let taking = trail.clone();
+        let (taking, has_more) = (trail.clone(), Parcel::fill_an_answer(&parcels));
         match tokio::task::spawn_blocking(move || taking.take(&parcels)).await? {
-            Ok(ticket) => ticket.durable().await?,
+            Ok(ticket) if has_more => ticket.durable().await?,
+            // A busy peer always has a few new records. They wait for the next turn, and come in one parcel then.
+            Ok(ticket) => return Ok(ticket.durable().await?),
             Err(unread) if !unread.is_proved() => return Err(unread.into()),
             Err(contradiction) => {
                 tracing::error!(%peer, "{contradiction}: its audit trail was changed, and is copied no more");

@@ -192,7 +192,9 @@ impl Directory {
     }
 
     fn fill_spare(&self, bytes: u64, stop: &AtomicBool) -> Result<File, LogError> {
-        static ZEROS: [u8; 1 << 20] = [0; 1 << 20];
+        // Linux caches a file in pieces as large as its first writes, and each later sync walks through a whole piece.
+        static ZEROS: [u8; 64 << 10] = [0; 64 << 10];
+        const SYNC_EVERY: u64 = 1 << 20;
         let path = self.path.join(SPARE);
         let failed = || LogError::io("preallocate", &path);
         let file =
@@ -200,8 +202,11 @@ impl Directory {
         let mut offset = 0;
         while offset < bytes && !stop.load(Ordering::Relaxed) {
             let length = usize::try_from(bytes - offset).map_or(ZEROS.len(), |left| left.min(ZEROS.len()));
-            file.write_all_at(&ZEROS[..length], offset).and_then(|()| file.sync_all()).map_err(failed())?;
+            file.write_all_at(&ZEROS[..length], offset).map_err(failed())?;
             offset += length as u64;
+            if offset % SYNC_EVERY == 0 || offset == bytes {
+                file.sync_all().map_err(failed())?;
+            }
         }
         Ok(file)
     }
