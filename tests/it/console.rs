@@ -1,5 +1,6 @@
 //! The web console in Chromium, and the commands that share its operations. The steps in the browser are in
 //! `clients/javascript/console`.
+#![expect(clippy::print_stdout, reason = "the figures of a run stand in its output")]
 
 use std::path::Path;
 

@@ -8,7 +8,7 @@ use state::{Alarm, AlarmState, AlarmStatus, Monitoring, Watched};
 use types::{Namespace, Timestamp};
 
 use crate::change::NewState;
-use crate::words::{STATES, with_offset};
+use crate::words::{STATES, dated, with_offset};
 
 /// Alarms that a rule may name.
 const CHILDREN: usize = 100;
@@ -110,7 +110,7 @@ pub fn parents_after<'a>(
 ) -> impl Iterator<Item = (&'a Arc<Alarm>, NewState)> {
     let has_changed = value != child.status.value;
     let status = AlarmStatus { value, updated: now, transitioned: now, ..child.status.clone() };
-    let changed = Arc::new(Alarm { status, ..child.clone() });
+    let changed = Arc::new(Alarm { status, changed_at: u64::MAX, ..child.clone() });
     all.alarms_from(&child.home, "").filter(move |_| has_changed).filter_map(move |parent| {
         let mut children = children_of(all, parent);
         *children.iter_mut().find(|known| known.uid == changed.uid)? = &changed;
@@ -125,15 +125,20 @@ fn evaluate_with(all: &Monitoring, alarm: &Alarm, children: &[&Arc<Alarm>]) -> O
     if value == alarm.status.value {
         return None;
     }
-    let mut changed: Vec<_> =
-        children.iter().filter(|child| child.status.transitioned >= alarm.status.updated).collect();
+    // A child that changed in the same command as the alarm has had its effect.
+    let is_news =
+        |child: &Alarm| child.status.transitioned >= alarm.status.updated && child.changed_at != alarm.changed_at;
+    let mut changed: Vec<_> = children.iter().filter(|child| is_news(child)).collect();
     if (changed.is_empty() && alarm.configured < alarm.status.updated) || leads_to(all, children.to_vec(), &alarm.name)
     {
         return None;
     }
     changed.sort_by_key(|child| std::cmp::Reverse(child.status.transitioned));
     let reason = match changed.first() {
-        Some(child) => format!("{} transitioned to {}", child.arn(), child.status.value.name()),
+        Some(child) => {
+            let at = dated(child.status.transitioned, "%A %d %B, %Y %H:%M:%S UTC");
+            format!("{} transitioned to {} at {at}", child.arn(), child.status.value.name())
+        }
         None => format!("{} was configured and its alarm rule evaluates to {}", alarm.arn(), value.name()),
     };
     let told = |child: &&&Arc<Alarm>| {
