@@ -171,7 +171,10 @@ fn nodes_json_is_complete(cluster: &Cluster) {
     let json: Value = serde_json::from_slice(&fs::read(cluster.dir().join("nodes.json")).unwrap()).unwrap();
     for entry in json.as_array().unwrap() {
         let fields: BTreeSet<&str> = entry.as_object().unwrap().keys().map(String::as_str).collect();
-        assert_eq!(fields, BTreeSet::from(["client_addr", "data_dir", "id", "log", "peer_addr", "pid"]));
+        assert_eq!(
+            fields,
+            BTreeSet::from(["client_addr", "console_addr", "data_dir", "id", "log", "peer_addr", "pid"])
+        );
     }
 }
 

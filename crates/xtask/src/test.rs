@@ -45,7 +45,7 @@ const JAVASCRIPT_TESTS: &[&str] = &[
     "whole_api::javascript_",
 ];
 /// The tests that need the AWS CLI 2.
-const AWS_CLI_TESTS: &[&str] = &["audit::aws_cli_2_"];
+const AWS_CLI_TESTS: &[&str] = &["alarms::clients_", "audit::aws_cli_2_"];
 /// The tests that need Go.
 const GO_TESTS: &[&str] = &["pages::programs_", "services::"];
 /// Switches on the tests of the PKCS#11 provider, which need SoftHSM.
