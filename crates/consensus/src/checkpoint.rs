@@ -229,6 +229,11 @@ impl Inner {
 
     async fn reach_checkpoint(&self) -> Result<u64, CheckpointError> {
         let mut metrics = self.raft.metrics();
+        // A state is published before Raft's metrics tell of it, and the checkpoint has to hold what callers have seen.
+        let published = self.publisher.current().applied_index;
+        while metrics.borrow_watched().last_applied.map_or(0, |id| id.index) < published {
+            metrics.changed().await.map_err(|_| CheckpointError::Stopping)?;
+        }
         let target = metrics.borrow_watched().last_applied;
         let mut asked_from = None;
         loop {
