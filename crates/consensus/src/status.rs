@@ -225,6 +225,10 @@ impl Inner {
                 Err(match status.code() {
                     _ if standing::says_removed(&status) => PeerError::RemovedHere(id),
                     tonic::Code::Unavailable => PeerError::NoAnswer(id),
+                    // The connection broke under the request. An answer of the peer has no source.
+                    tonic::Code::Unknown | tonic::Code::Cancelled if std::error::Error::source(&status).is_some() => {
+                        PeerError::NoAnswer(id)
+                    }
                     _ => PeerError::Failed { id, why: status.message().to_owned() },
                 })
             }
