@@ -115,11 +115,18 @@ impl Cluster {
     }
 
     fn start_temporary(provision: Provision, nodes: usize, settings: &[(&str, &str)]) -> Result<Self> {
-        let temporary = TempDir::with_prefix("conclave-test-")?;
-        let dir = temporary.path().to_owned();
-        let mut cluster = Self::start_configured(provision, &dir, &["--nodes", &nodes.to_string()], settings)?;
-        cluster.temporary = Some(temporary);
-        Ok(cluster)
+        let start = |provision| -> Result<Self> {
+            let temporary = TempDir::with_prefix("conclave-test-")?;
+            let arguments = ["--nodes", &nodes.to_string()];
+            let mut cluster = Self::start_configured(provision, temporary.path(), &arguments, settings)?;
+            cluster.temporary = Some(temporary);
+            Ok(cluster)
+        };
+        // Another cluster can take a port after `dev` has drawn it and before its node listens.
+        match start(provision.clone()) {
+            Err(error) if error.to_string().contains("Address already in use") => start(provision),
+            started => started,
+        }
     }
 
     /// Starts a cluster in a temporary directory, with links between its nodes.
