@@ -2,7 +2,7 @@
 //! disk loses no more than what was not copied yet.
 //!
 //! A node asks each peer for the records after those that it has: the peer's own, and those of nodes that do not answer.
-//! They travel as parcels, sealed by the cluster's barrier, since each node has terms of its own for its files.
+//! Records travel as parcels, sealed by the cluster's barrier, since each node has terms of its own for its files.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Mutex, MutexGuard, PoisonError};

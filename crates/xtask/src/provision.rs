@@ -240,7 +240,7 @@ pub(crate) fn strace() -> Result<PathBuf> {
 /// Chromium; on Debian, as root, installed when it is missing.
 ///
 /// # Errors
-/// When it is missing and cannot be installed.
+/// Chromium is missing and cannot be installed.
 pub(crate) fn chromium() -> Result<PathBuf> {
     if !exists("chromium", "--version") {
         debian_packages(&["chromium", "fonts-liberation"])?;

@@ -24,7 +24,7 @@ impl ConsolePort {
     /// Begins to serve, if the configuration has a console.
     ///
     /// # Errors
-    /// When the address cannot be had.
+    /// The address cannot be bound.
     pub(super) fn begin(config: &Config, tls: &Tls) -> anyhow::Result<Option<Self>> {
         let Some(section) = &config.console else { return Ok(None) };
         let listener = super::bind(section.listen).and_then(super::listen).context(NAME)?;

@@ -75,7 +75,7 @@ impl OwnPort {
     /// Begins to serve at `address`, if there is one.
     ///
     /// # Errors
-    /// When the address cannot be had.
+    /// The address cannot be bound.
     pub(super) fn begin(address: Option<SocketAddr>, tls: &Arc<ServerTls>) -> anyhow::Result<Self> {
         let port = Self::default();
         if let Some(address) = address {

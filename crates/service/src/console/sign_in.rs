@@ -132,7 +132,7 @@ impl Service {
     /// Ends the session of a cookie on all nodes.
     ///
     /// # Errors
-    /// Those of authentication; ServiceUnavailable.
+    /// The errors of authentication; ServiceUnavailable.
     pub async fn sign_out(&self, caller: &Caller) -> Result<(), ApiError> {
         Box::pin(self.door.sign_out(caller)).await
     }
@@ -140,7 +140,7 @@ impl Service {
     /// The person behind a cookie. It needs no quorum and gives no permission: each operation proves the cookie again.
     ///
     /// # Errors
-    /// Those of authentication.
+    /// The errors of authentication.
     pub async fn visitor(&self, caller: &Caller, times: SessionTimes) -> Result<Visitor, ApiError> {
         let door = &self.door;
         Box::pin(door.prove(None, caller)).await?;
