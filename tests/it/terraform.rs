@@ -71,7 +71,8 @@ impl<'a> Terraform<'a> {
     fn with_environment(&self, path: PathBuf) -> Program {
         // The cluster is named in the plan alone.
         let program = self.cluster.program(path).envs([("AWS_ENDPOINT_URL", ""), ("AWS_CA_BUNDLE", "")]);
-        program.in_directory(self.work.path())
+        // Each command reads the schema of the whole provider, and would spend most of its time on collecting garbage.
+        program.envs([("GOGC", "800")]).in_directory(self.work.path())
     }
 
     fn program(&self, command: &str, password: &str) -> Program {

@@ -2,43 +2,54 @@
 
 use std::path::Path;
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail, ensure};
 
 use crate::provision::cargo_tool;
-use crate::step::{Step, exists, root, say, target};
+use crate::step::{Step, both, exists, root, say, target};
 use crate::test;
 
 const CARGO_DENY: &str = "0.20.2";
 const CARGO_MACHETE: &str = "0.9.2";
 
-/// Runs all of it, the quick gates first.
+/// Runs all of it. Tests leave the processors idle for much of their time, and the gates take that time.
 pub(crate) fn run() -> Result<()> {
     let target = target()?;
     let before = changes()?;
 
     Step::cargo("format").args(["fmt", "--all", "--check"]).run()?;
-    unused_dependencies(&target)?;
-    denied_dependencies(&target)?;
-    test::run(&test::TestArgs::default())?;
-    Step::cargo("clippy")
-        .args(["clippy", "--workspace", "--locked", "--all-targets", "--features", &test::FEATURES.join(",")])
-        .args(["--", "--deny", "warnings"])
-        .run()?;
-    // The same targets and features as clippy's, so that no dependency is checked twice.
-    Step::cargo("documentation")
-        .args(["doc", "--workspace", "--locked", "--no-deps", "--document-private-items"])
-        .args(["--lib", "--bins", "--examples", "--features", &test::FEATURES.join(",")])
-        .env("RUSTDOCFLAGS", "--deny warnings")
-        .run()?;
+    let tests = test::build(test::TestArgs::default())?;
+    let (tested, gated) = both(|| tests.run(), || gates(&target));
+    match (tested, gated) {
+        (Err(tested), Err(gated)) => bail!("{tested:#}\nand {gated:#}"),
+        (tested, gated) => tested.and(gated)?,
+    }
 
     let after = changes()?;
     ensure!(before == after, "clean tree: something was written to it\nbefore:\n{before}\nafter:\n{after}");
     say("ci: all passed")
 }
 
+/// Runs the gates in the background. Clippy comes late: a test step that has not begun would wait for its lock of
+/// `target/`.
+fn gates(target: &Path) -> Result<()> {
+    unused_dependencies(target)?;
+    denied_dependencies(target)?;
+    let features = test::FEATURES.join(",");
+    Step::cargo("clippy")
+        .args(["clippy", "--workspace", "--locked", "--all-targets", "--features", &features])
+        .args(["--", "--deny", "warnings"])
+        .run_in_background()?;
+    // The same targets and features as clippy's, so that no dependency is checked twice.
+    Step::cargo("documentation")
+        .args(["doc", "--workspace", "--locked", "--no-deps", "--document-private-items"])
+        .args(["--lib", "--bins", "--examples", "--features", &features])
+        .env("RUSTDOCFLAGS", "--deny warnings")
+        .run_in_background()
+}
+
 fn unused_dependencies(target: &Path) -> Result<()> {
     let machete = cargo_tool(target, "cargo-machete", CARGO_MACHETE)?;
-    Step::new("unused dependencies", machete).args(["--skip-target-dir"]).args([root()]).run()
+    Step::new("unused dependencies", machete).args(["--skip-target-dir"]).args([root()]).run_in_background()
 }
 
 fn denied_dependencies(target: &Path) -> Result<()> {
@@ -47,13 +58,14 @@ fn denied_dependencies(target: &Path) -> Result<()> {
         Step::new("dependencies", &deny)
             .args(["--workspace", "--locked", "--config", ".cargo/deny.toml", "check"])
             .args(checks)
+            .run_in_background()
     };
-    check(&["bans", "licenses", "sources"]).run()?;
+    check(&["bans", "licenses", "sources"])?;
     // The database of advisories comes from outside; where it was fetched before, it is used.
     let home = std::env::var_os("CARGO_HOME").map_or_else(|| Path::new("").to_owned(), Into::into);
     let databases = [home.join("advisory-db"), home.join("advisory-dbs")];
     if databases.iter().any(|database| database.is_dir()) {
-        return check(&["--disable-fetch", "advisories"]).run();
+        return check(&["--disable-fetch", "advisories"]);
     }
     say("dependencies: SKIPPED advisories: their database is not on this machine (`cargo deny fetch db`)")
 }

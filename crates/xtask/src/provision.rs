@@ -590,7 +590,7 @@ pub(crate) fn cargo_tool(target: &Path, package: &'static str, version: &'static
         .args(["install", "--quiet", "--debug", "--locked", "--force", "--version", version, package, "--root"])
         .args([&tools])
         .env("CARGO_PROFILE_DEV_DEBUG", "false")
-        .run()
+        .run_in_background()
         .with_context(|| format!("{package} is missing"))?;
     fs::write(&stamp, version)?;
     Ok(program)

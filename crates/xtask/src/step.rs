@@ -1,11 +1,13 @@
-//! One command after the other, each shown before it runs.
+//! Commands, each shown before it runs.
 
 use std::env;
 use std::ffi::{OsStr, OsString};
 use std::fmt;
 use std::io::Write;
+use std::panic::resume_unwind;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::thread;
 use std::time::Instant;
 
 use anyhow::{Context, Result, bail};
@@ -53,6 +55,21 @@ impl Step {
         say(format_args!("{}: ok, {} s", self.name, started.elapsed().as_secs()))
     }
 
+    /// Runs the step on processors that have nothing else to do, and shows its output only if it fails.
+    pub(crate) fn run_in_background(&self) -> Result<()> {
+        let mut step = self.clone();
+        if exists("chrt", "--version") {
+            let program = std::mem::replace(&mut step.program, "chrt".into());
+            step.arguments.splice(..0, ["--idle".into(), "0".into(), program]);
+        }
+        let started = Instant::now();
+        let (has_succeeded, printed) = step.capture()?;
+        if !has_succeeded {
+            bail!("{}: `{self}` has failed:\n{printed}", self.name);
+        }
+        say(format_args!("{}: ok, {} s", self.name, started.elapsed().as_secs()))
+    }
+
     /// Runs the step and returns whether it succeeded, and its output: standard output, then standard error.
     pub(crate) fn capture(&self) -> Result<(bool, String)> {
         say(format_args!("{}: {self}", self.name))?;
@@ -82,6 +99,14 @@ impl fmt::Display for Step {
         write!(f, "{}", program.to_string_lossy())?;
         self.arguments.iter().try_for_each(|argument| write!(f, " {}", argument.to_string_lossy()))
     }
+}
+
+/// Does two things at once, and returns both results.
+pub(crate) fn both<A, B: Send>(here: impl FnOnce() -> A, beside: impl FnOnce() -> B + Send) -> (A, B) {
+    thread::scope(|scope| {
+        let beside = scope.spawn(beside);
+        (here(), beside.join().unwrap_or_else(|panic| resume_unwind(panic)))
+    })
 }
 
 /// Prints a line that stands out among the output of the steps. The standard output is theirs alone.

@@ -7,7 +7,7 @@ use anyhow::{Result, anyhow, bail};
 use clap::Args;
 
 use crate::provision;
-use crate::step::{Step, exists, say, target};
+use crate::step::{Step, both, exists, say, target};
 
 /// Switches on the tests of whole clusters; without it they show as ignored.
 const CLUSTERS: &str = "tests/clusters";
@@ -287,35 +287,54 @@ impl Provided {
     }
 }
 
-/// Provides, builds and runs everything.
-pub(crate) fn run(args: &TestArgs) -> Result<()> {
+/// Tests that are built and have all that they need.
+#[derive(Debug)]
+pub(crate) struct Built {
+    target: PathBuf,
+    provided: Provided,
+    filter: Option<String>,
+    has_older_databases: bool,
+}
+
+/// Provides and builds everything.
+pub(crate) fn build(args: TestArgs) -> Result<Built> {
     let target = target()?;
     let has_older_databases = has_older_databases()?;
-    let provided = Provided::find(&target, args.skip_missing)?;
-
     // The same features as the tests are built with, so that nothing is built twice; examples are among the clients.
-    let build = ["build", "--workspace", "--locked", "--all-targets", "--features"];
-    Step::cargo("build").args(build).args([provided.features()]).run()?;
+    let build = |features: String| {
+        Step::cargo("build").args(["build", "--workspace", "--locked", "--all-targets", "--features", &features]).run()
+    };
+    // If everything can be installed, the features are known beforehand, and the build need not wait for downloads.
+    let has_all = !args.skip_missing && exists("micromamba", "--version");
+    let (built, provided) =
+        both(|| has_all.then(|| build(FEATURES.join(","))), || Provided::find(&target, args.skip_missing));
+    let provided = provided?;
+    built.transpose()?;
+    build(provided.features())?;
+    Ok(Built { target, provided, filter: args.filter, has_older_databases })
+}
 
-    let binary = target.join("debug/conclave");
-    let filter = args.filter.as_deref();
-    if exists("cargo-nextest", "--version") {
-        provided.to(nextest(filter, &provided), &binary).run()?;
-    } else {
-        for step in libtest(filter, &provided) {
-            provided.to(step, &binary).run()?;
+impl Built {
+    /// Runs the tests.
+    pub(crate) fn run(&self) -> Result<()> {
+        let Self { target, provided, .. } = self;
+        let (binary, filter) = (target.join("debug/conclave"), self.filter.as_deref());
+        if exists("cargo-nextest", "--version") {
+            provided.to(nextest(filter, provided), &binary).run()?;
+        } else {
+            for step in libtest(filter, provided) {
+                provided.to(step, &binary).run()?;
+            }
         }
-    }
-    if has_older_databases {
-        for older in &provision::OLDER_DATABASES {
-            let programs = provision::conda_package(&target, &older.package)?;
-            provided.to(of_database(older.tests, filter, &provided), &binary).env(older.variable, programs).run()?;
+        for older in provision::OLDER_DATABASES.iter().filter(|_| self.has_older_databases) {
+            let programs = provision::conda_package(target, &older.package)?;
+            provided.to(of_database(older.tests, filter, provided), &binary).env(older.variable, programs).run()?;
         }
+        provided.skipped.iter().try_for_each(|(tests, why)| {
+            let tests = tests.iter().map(|tests| format!("{tests}*")).collect::<Vec<_>>().join(", ");
+            say(format_args!("SKIPPED: the tests named {tests}: {why:#}"))
+        })
     }
-    provided.skipped.iter().try_for_each(|(tests, why)| {
-        let tests = tests.iter().map(|tests| format!("{tests}*")).collect::<Vec<_>>().join(", ");
-        say(format_args!("SKIPPED: the tests named {tests}: {why:#}"))
-    })
 }
 
 /// Returns whether the tests of databases run on older versions too.
