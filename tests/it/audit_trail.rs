@@ -186,16 +186,8 @@ async fn every_value_that_was_given_is_recorded_though_its_node_is_killed() {
     let create = requests::create_secret(SECRET, &Uuid::new_v4().to_string(), "value");
     cluster.secrets(leader).unwrap().create_secret(create).await.unwrap();
     let answered = Answered::default();
-    for crash in 1..=number("CONCLAVE_TEST_RECORDED_CRASHES", CRASHES) {
-        let mut readers = read_until_it_ends(&cluster, victim, &answered).await.unwrap();
-        let count = || answered.lock().unwrap().len();
-        until("values to be given", PATIENCE, || Ok((count() >= crash * READS).then_some(()))).unwrap();
-        cluster.kill_9(&[victim]).unwrap();
-        while let Some(ended) = readers.join_next().await {
-            ended.unwrap();
-        }
-        cluster.restart(victim).unwrap();
-        cluster.settled().await.unwrap();
+    for _ in 0..number("CONCLAVE_TEST_RECORDED_CRASHES", CRASHES) {
+        kill_while_it_gives_values(&cluster, victim, &answered).await.unwrap();
     }
 
     // Another node knows of all of it, also when that one is gone.
@@ -214,6 +206,55 @@ async fn every_value_that_was_given_is_recorded_though_its_node_is_killed() {
     is_proved_without_the_cluster(&cluster, &cluster.node(victim).unwrap(), &cluster.node(other).unwrap()).unwrap();
     cluster.restart(victim).unwrap();
     cluster.settled().await.unwrap();
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_second_machine_records_the_reads_that_a_killed_leader_or_follower_has_not_written() {
+    let cluster = Cluster::start_with(3, &[("CONCLAVE_AUDIT_DURABLE", "two-machines")]).unwrap();
+    let leader = cluster.leader(None).await.unwrap();
+    let victim = cluster.ids().unwrap().into_iter().find(|id| *id != leader).unwrap();
+    let create = requests::create_secret(SECRET, &Uuid::new_v4().to_string(), "value");
+    cluster.secrets(leader).unwrap().create_secret(create).await.unwrap();
+    let answered = Answered::default();
+    for crash in 1..=number("CONCLAVE_TEST_RECORDED_CRASHES", CRASHES) {
+        if crash % 2 == 0 {
+            lead(&cluster, victim).await.unwrap();
+        }
+        kill_while_it_gives_values(&cluster, victim, &answered).await.unwrap();
+    }
+
+    let answered = answered.lock().unwrap().clone();
+    let witnessed = until_async("the records of the witnesses", PATIENCE, async || {
+        let (mut own, mut witnessed) = (BTreeSet::new(), BTreeSet::new());
+        let take = |event: &Value| {
+            let is_own = event["additionalEventData"]["node"] == victim;
+            assert!(is_own || event["errorCode"] == "OutcomeUnknown", "{event}");
+            assert!(event["resources"][0]["ARN"].as_str().unwrap().contains(SECRET), "{event}");
+            if is_own { &mut own } else { &mut witnessed }.insert(event["requestID"].as_str().unwrap().to_owned());
+        };
+        each_event(&cluster, leader, ("EventName", "GetSecretValue"), take).await?;
+        let unwritten = &answered - &own;
+        Ok(unwritten.is_subset(&witnessed).then_some(unwritten.len()))
+    })
+    .await
+    .unwrap();
+    assert!(witnessed > 0, "every read has waited for the disk");
+    println!("{} reads are recorded, {witnessed} of them only by a witness", answered.len());
+}
+
+/// Kills a node while clients read from it, and starts it again.
+async fn kill_while_it_gives_values(cluster: &Cluster, victim: u64, answered: &Answered) -> Result<()> {
+    let count = || answered.lock().unwrap().len();
+    let before = count();
+    let mut readers = read_until_it_ends(cluster, victim, answered).await?;
+    until("values to be given", PATIENCE, || Ok((count() >= before + READS).then_some(())))?;
+    cluster.kill_9(&[victim])?;
+    while let Some(ended) = readers.join_next().await {
+        ended?;
+    }
+    cluster.restart(victim)?;
+    cluster.settled().await.map(drop)
 }
 
 /// Verifies a copy of a node's trail by the program, with the keyring of another one, and by the example of the manual,

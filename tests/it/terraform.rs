@@ -72,7 +72,7 @@ impl<'a> Terraform<'a> {
         // The cluster is named in the plan alone.
         let program = self.cluster.program(path).envs([("AWS_ENDPOINT_URL", ""), ("AWS_CA_BUNDLE", "")]);
         // Each command reads the schema of the whole provider, and would spend most of its time on collecting garbage.
-        program.envs([("GOGC", "800")]).in_directory(self.work.path())
+        program.envs([("GOGC", "400")]).in_directory(self.work.path())
     }
 
     fn program(&self, command: &str, password: &str) -> Program {

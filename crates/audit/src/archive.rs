@@ -16,7 +16,6 @@ use std::sync::{Arc, PoisonError, RwLock};
 use key_service::{Barrier, SealedKind};
 use prost::Message;
 use types::{NodeId, Timestamp};
-use zeroize::Zeroizing;
 
 use crate::catalog::{Catalog, Index as Entry};
 use crate::index::{self, Index};
@@ -202,7 +201,7 @@ fn read_at(file: &File, offset: u64, length: u64) -> io::Result<Vec<u8>> {
 fn open_block(barrier: &Barrier, facts: &Facts, sealed: &[u8]) -> Result<Run, Damaged> {
     let packed = barrier.open(SealedKind::AuditBlock, &place(facts.node, facts.first), sealed)?;
     let bytes = zstd::bulk::decompress(&packed, BLOCK_BYTES_LIMIT).map_err(|_| Damaged::Packed)?;
-    let run = Run::parse(facts.node, facts.first, Zeroizing::new(bytes))?;
+    let run = Run::parse(facts.node, facts.first, bytes)?;
     if run.facts == *facts { Ok(run) } else { Err(Damaged::Malformed) }
 }
 
@@ -263,14 +262,17 @@ struct Writer<'a> {
     index: index::Builder,
     /// The block that each node's records go to.
     open: BTreeMap<NodeId, Collected>,
+    /// The last block of each node that is written.
+    last: BTreeMap<NodeId, Run>,
 }
 
 /// Records of a node that follow each other.
 struct Collected {
-    before: Head,
+    /// Number of the first one.
+    first: u64,
     count: u64,
-    frames: Vec<u8>,
-    is_written: bool,
+    /// The bytes of their run.
+    bytes: Vec<u8>,
 }
 
 impl<'a> Writer<'a> {
@@ -284,6 +286,7 @@ impl<'a> Writer<'a> {
             table: pb::Table { index_key: Vec::from(key), ..pb::Table::default() },
             index: index::Builder::new(key),
             open: BTreeMap::new(),
+            last: BTreeMap::new(),
         };
         writer.write(MAGIC)?;
         Ok(writer)
@@ -302,29 +305,29 @@ impl<'a> Writer<'a> {
     /// Adds a run, and the entry of the log after it.
     fn add(&mut self, run: &Run, end: Entry) -> io::Result<()> {
         let (node, before) = (run.facts.node, run.before());
-        let follows = |open: &Collected| !open.is_written && open.before.sequence + open.count == before.sequence;
-        if !self.open.get(&node).is_some_and(follows) {
-            // A gap in the chain, or the first run after a block.
+        if self.open.get(&node).is_some_and(|open| open.first + open.count != run.facts.first) {
+            // A gap in the chain.
             self.close(node)?;
-            self.open.insert(node, Collected { before, count: 0, frames: Vec::new(), is_written: false });
         }
-        let Some(open) = self.open.get_mut(&node) else { return Ok(()) };
+        let open = self.open.entry(node).or_insert_with(|| {
+            let mut bytes = Vec::with_capacity(BLOCK_BYTES_LIMIT);
+            bytes.extend_from_slice(&before.hash);
+            Collected { first: run.facts.first, count: 0, bytes }
+        });
         open.count += run.facts.count;
-        open.frames.extend_from_slice(run.frame_bytes());
-        if open.count >= BLOCK_RECORDS || open.frames.len() >= BLOCK_BYTES {
+        open.bytes.extend_from_slice(run.frame_bytes());
+        if open.count >= BLOCK_RECORDS || open.bytes.len() >= BLOCK_BYTES {
             self.close(node)?;
         }
         self.table.end = end;
         Ok(())
     }
 
-    /// Writes the open block of a node. Its records stay at hand, since they may be the last ones.
+    /// Writes the open block of a node.
     fn close(&mut self, node: NodeId) -> io::Result<()> {
-        let Some(open) = self.open.get_mut(&node).filter(|open| !open.is_written) else { return Ok(()) };
-        open.is_written = true;
-        let bytes = Run::bytes_of(open.before, &open.frames);
-        self.index.add(self.table.blocks.len(), frames(&open.frames).map(message));
-        let run = Run::parse(node, open.before.sequence + 1, bytes).map_err(io::Error::other)?;
+        let Some(open) = self.open.remove(&node) else { return Ok(()) };
+        let run = Run::parse(node, open.first, open.bytes).map_err(io::Error::other)?;
+        self.index.add(self.table.blocks.len(), frames(run.frame_bytes()).map(message));
         let packed = zstd::bulk::compress(run.bytes(), LEVEL)?;
         let Facts { first, count, earliest, latest, .. } = run.facts;
         let sealed = self.barrier.seal(SealedKind::AuditBlock, &place(node, first), &packed);
@@ -337,6 +340,7 @@ impl<'a> Writer<'a> {
             offset: self.offset,
             length: sealed.len() as u64,
         });
+        self.last.insert(node, run);
         self.write(&sealed)
     }
 
@@ -345,8 +349,8 @@ impl<'a> Writer<'a> {
         for node in self.open.keys().copied().collect::<Vec<_>>() {
             self.close(node)?;
         }
-        for (node, last) in std::mem::take(&mut self.open) {
-            let Head { sequence, hash } = frames(&last.frames).fold(last.before, Head::after);
+        for (node, last) in std::mem::take(&mut self.last) {
+            let Head { sequence, hash } = last.after();
             self.table.ends.push(pb::ChainEnd { node: node.0, sequence, hash: hash.to_vec() });
         }
         (self.table.index_offset, self.table.index_pairs) = (self.offset, self.index.pairs());

@@ -4,20 +4,21 @@
 //! answer need not wait for a disk: the record of its end follows some milliseconds later. If the node stops between
 //! the two, the beginning is found at the next start, and a record tells that the end is not known.
 //!
-//! Beginnings are entries of the log beside the runs. They belong to no chain, are copied to no other node, and do not
-//! go to the archive: by then their requests have ended, or have waited for the records of their ends.
+//! Beginnings are entries of the log beside the runs. They belong to no chain, reach another node only as notes for a
+//! witness, and do not go to the archive: by then their requests have ended, or have waited for the records of their
+//! ends.
 
 use std::collections::HashMap;
 
 use key_service::{Barrier, SealedKind};
 use prost::Message;
 use storage::log::{LogEntry, LogId, Payload};
-use types::NodeId;
+use types::{NodeId, Timestamp};
 
 use crate::catalog::Index;
-use crate::codec::{packed, record_of, unpacked};
+use crate::decode::{record_of, unpacked};
 use crate::record::Record;
-use crate::run::{Damaged, Run, frames, message, place};
+use crate::run::{Damaged, Run, frames, message, place, push_frame, time};
 use crate::schema as pb;
 
 /// Takes the place of the number of a run's first record, which is never zero.
@@ -39,10 +40,20 @@ pub(crate) const fn blank(node: NodeId, index: Index) -> LogEntry {
     LogEntry { id: LogId { term: TERM, leader: node, index }, payload: Payload::Blank }
 }
 
-/// Message that takes the beginning of a request back: it has no kind.
-pub(crate) fn withdrawal(request_id: String) -> pb::Record {
-    let (request_uuid, request_id) = packed(request_id);
-    pb::Record { request_uuid, request_id, ..pb::Record::default() }
+/// The frames of beginnings, without those that end at these offsets.
+pub(crate) fn without(beginnings: Vec<u8>, mut ends: Vec<usize>) -> Vec<u8> {
+    if ends.is_empty() {
+        return beginnings;
+    }
+    ends.sort_unstable();
+    let (mut left, mut end) = (Vec::new(), 0);
+    for frame in frames(&beginnings) {
+        end += frame.len();
+        if ends.binary_search(&end).is_err() {
+            left.extend_from_slice(frame);
+        }
+    }
+    left
 }
 
 /// Beginnings by the ids of their requests, as far as no end is known. A log is read into it from its oldest entry on.
@@ -56,8 +67,12 @@ impl Unfinished {
             return Ok(());
         }
         let place = place(entry.id.leader, entry.id.index);
-        let opened = barrier.open(SealedKind::AuditBeginnings, &place, entry.payload.bytes())?;
-        for message in frames(&opened).map(message) {
+        self.read(&barrier.open(SealedKind::AuditBeginnings, &place, entry.payload.bytes())?)
+    }
+
+    /// Reads frames with beginnings.
+    pub(crate) fn read(&mut self, beginnings: &[u8]) -> Result<(), Damaged> {
+        for message in frames(beginnings).map(message) {
             let request = pb::RequestOfRecord::decode(message).map_err(|_| Damaged::Malformed)?;
             let is_withdrawn = request.kind() == pb::Kind::Unspecified;
             let id = unpacked(&request.request_uuid, request.request_id);
@@ -70,23 +85,42 @@ impl Unfinished {
         Ok(())
     }
 
-    /// Notes the ends in a run of the same node.
-    pub(crate) fn end(&mut self, run: &Run) {
+    /// Notes the ends in a run of the same node. Returns the ids of the requests that have ended.
+    pub(crate) fn end(&mut self, run: &Run) -> Vec<String> {
+        let mut ended = Vec::new();
         for (_, frame) in run.frames() {
             if self.0.is_empty() {
-                return;
+                break;
             }
             if let Ok(pb::RequestOfRecord { request_uuid, request_id, .. }) = Message::decode(message(frame)) {
-                self.0.remove(&unpacked(&request_uuid, request_id));
+                ended.extend(self.0.remove_entry(&unpacked(&request_uuid, request_id)).map(|(id, _)| id));
             }
         }
+        ended
     }
 
-    /// Notes the end that a message tells of.
-    pub(crate) fn end_by(&mut self, message: &pb::Record) {
-        if !self.0.is_empty() {
-            self.0.remove(&unpacked(&message.request_uuid, message.request_id.clone()));
+    /// Notes the end of one request.
+    pub(crate) fn end_of(&mut self, request_id: &str) {
+        self.0.remove(request_id);
+    }
+
+    /// Adds other requests.
+    pub(crate) fn extend(&mut self, other: Self) {
+        self.0.extend(other.0);
+    }
+
+    /// The beginnings as frames.
+    pub(crate) fn frames(&self) -> Vec<u8> {
+        let mut frames = Vec::new();
+        for message in self.0.values() {
+            push_frame(&mut frames, |bytes| bytes.extend_from_slice(message));
         }
+        frames
+    }
+
+    /// Time of the earliest beginning.
+    pub(crate) fn earliest(&self) -> Timestamp {
+        self.0.values().map(|message| time(message)).min().unwrap_or_default()
     }
 
     pub(crate) fn is_empty(&self) -> bool {

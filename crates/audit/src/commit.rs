@@ -8,7 +8,8 @@
 //! ```
 //!
 //! There is one batch on its way at a time. Its callback gives the log the next one, so that no thread has to be woken
-//! for that. Copies of other nodes' records go with the next batch, too.
+//! for that. Copies of other nodes' records go with the next batch, too. The barrier hastens nothing if reads rely on a
+//! witness.
 //!
 //! # Batches under load
 //! A sync costs as much processor time as half a read. So a batch goes at once only if few requests are under way, or
@@ -20,25 +21,28 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
+use key_service::Barrier;
 use storage::log::Appender;
 use types::{NodeId, limits};
 
 use crate::beginnings::{self, Unfinished};
 use crate::catalog::{Catalog, Index, Slot};
-use crate::codec::message_of;
 use crate::copies::Copied;
+use crate::encode;
 use crate::fate::{Fate, Promise};
 use crate::keys::OwnTerms;
 use crate::recent::RecentRuns;
 use crate::record::Record;
-use crate::run::{Facts, Head, Run, pieces, push_frame};
-use crate::schema as pb;
+use crate::run::{Facts, Head, RUN_BYTES, Run, pieces, push_frame, push_record};
 use crate::trail::{Ticket, Unavailable};
+use crate::witness::{Mark, NOTE_BYTES, Receipt};
 
 /// Longest time from the beginning of one batch to that of the next while somebody waits.
 const GAP: Duration = Duration::from_millis(3);
-/// The same while nobody does. A crash loses that much, and every request that had an answer has its beginning on disk.
-const LINGER: Duration = Duration::from_millis(20);
+/// The same while nobody does. A crash loses that much. Every request that had an answer has its beginning on the disk,
+/// or with a witness.
+const LINGER: Duration = Duration::from_millis(40);
 /// Requests under way from which on a batch waits for more of them.
 const CROWD: usize = 8;
 /// Longest time for which a request is under way, with some for the record of its end.
@@ -53,6 +57,10 @@ struct Batch {
     count: usize,
     /// Requests that have begun, as frames.
     beginnings: Vec<u8>,
+    /// Ends of those frames whose requests have their records in this batch too. The log does without them.
+    ended: Vec<usize>,
+    /// Beginnings of other nodes, as frames. They go into no note.
+    witnessed: Vec<u8>,
     /// Runs of other nodes.
     copies: Vec<Copied>,
     /// Requests that wait for this batch, or soon will.
@@ -61,8 +69,14 @@ struct Batch {
 }
 
 impl Batch {
+    /// An empty batch with room for twice the frames of this one, so that requests seldom have to make more.
+    fn next(&self) -> Self {
+        let room = |frames: &[u8]| Vec::with_capacity((2 * frames.len()).min(RUN_BYTES));
+        Self { frames: room(&self.frames), beginnings: room(&self.beginnings), ..Self::default() }
+    }
+
     const fn is_empty(&self) -> bool {
-        self.frames.is_empty() && self.beginnings.is_empty() && self.copies.is_empty()
+        self.frames.is_empty() && self.beginnings.is_empty() && self.witnessed.is_empty() && self.copies.is_empty()
     }
 }
 
@@ -77,14 +91,16 @@ struct Tail {
 
 struct State {
     open: Batch,
+    /// Place of the open batch, for witnesses.
+    mark: Mark,
     /// The log, or the reason why there is none.
     log: Result<Tail, Unavailable>,
     /// Fate of the batch that is on its way, also while the log's thread gathers the next one.
     on_way: Option<Arc<Fate>>,
     /// Own records in that batch.
     on_way_count: u64,
-    /// True while the log's thread waits for records.
-    is_gathering: bool,
+    /// Longest time for which the log's thread waits for records, if it does.
+    gathers_for: Option<Duration>,
     /// True if somebody waits for the open batch now.
     is_urgent: bool,
     /// True once no records come any more.
@@ -93,7 +109,7 @@ struct State {
     begun: usize,
     /// Records that were refused, and that no record tells of yet.
     refused: u64,
-    /// Requests that had begun when the log was opened, and that no record tells of yet.
+    /// Requests that had begun when the log was opened, or on a peer, and that no record tells of yet.
     unfinished: Unfinished,
     /// Time when the log has failed last.
     failed: Option<Instant>,
@@ -144,10 +160,11 @@ impl Committer {
     pub(crate) fn new(node: NodeId, catalog: Arc<Catalog>, why: Unavailable) -> Self {
         let state = State {
             open: Batch::default(),
+            mark: Mark::new(),
             log: Err(why),
             on_way: None,
             on_way_count: 0,
-            is_gathering: false,
+            gathers_for: None,
             is_urgent: false,
             is_closing: false,
             begun: 0,
@@ -198,7 +215,7 @@ impl Committer {
     ) -> u64 {
         let mut state = self.lock();
         state.log = Ok(Tail { appender, terms, head, next });
-        state.unfinished = unfinished;
+        state.unfinished.extend(unfinished);
         std::mem::take(&mut state.refused)
     }
 
@@ -274,8 +291,7 @@ impl Committer {
     }
 
     /// Adds the beginning of a request, if beginnings are written now. It goes to the log when that is hastened.
-    pub(crate) fn begin(self: &Arc<Self>, beginning: Record) -> Option<Ticket> {
-        let message = message_of(beginning);
+    pub(crate) fn begin(self: &Arc<Self>, beginning: &Record) -> Option<Ticket> {
         let mut state = self.lock();
         // Under the lock: once they are not written any more, a flush comes after the last of them.
         if !self.has_beginnings() {
@@ -285,43 +301,72 @@ impl Committer {
         if let Some(why) = state.refusal() {
             return Some(Ticket::ended(Err(why)));
         }
-        push_frame(&mut state.open.beginnings, message);
+        push_record(&mut state.open.beginnings, beginning);
         state.open.awaited += 1;
-        Some(self.ticket(&state.open.promise))
+        Some(Ticket::of_beginning(state.open.promise.fate(), Arc::clone(self), state.open.beginnings.len()))
+    }
+
+    /// Place of the open batch.
+    pub(crate) fn mark(&self) -> Mark {
+        self.lock().mark
+    }
+
+    /// A note for a witness, with the beginnings of the open batch that none holds yet.
+    pub(crate) fn note(&self, cluster: &Barrier) -> Option<(Bytes, Receipt)> {
+        let state = self.lock();
+        let (fate, beginnings) = (state.open.promise.fate(), &state.open.beginnings);
+        let frames = beginnings.get(fate.witnessed()..).filter(|frames| frames.len() <= NOTE_BYTES)?;
+        let (mark, frames, end) = (state.mark, frames.to_vec(), beginnings.len());
+        drop(state);
+        Some((mark.note(cluster, self.node, &frames), Receipt { fate, end }))
+    }
+
+    /// Adds frames with beginnings that this node has witnessed, or that take them back. Returns true if they are taken.
+    pub(crate) fn add_witnessed(self: &Arc<Self>, frames: &[u8]) -> bool {
+        let state = self.lock();
+        let is_taken = !frames.is_empty() && self.has_beginnings() && state.refusal().is_none();
+        if is_taken {
+            drop(self.submit(state, 0, |open| open.witnessed.extend_from_slice(frames)));
+        }
+        is_taken
+    }
+
+    /// Adds requests that this node has witnessed, and whose ends will not come.
+    pub(crate) fn add_unfinished(&self, requests: Unfinished) {
+        self.lock().unfinished.extend(requests);
     }
 
     /// Takes a beginning back, whose request gets no record of its own.
-    pub(crate) fn withdraw(&self, request_id: String) {
+    pub(crate) fn withdraw(&self, request_id: &str) {
         let mut state = self.lock();
         state.begun = state.begun.saturating_sub(1);
         if state.refusal().is_none() {
-            let withdrawal = beginnings::withdrawal(request_id);
-            state.unfinished.end_by(&withdrawal);
-            push_frame(&mut state.open.beginnings, withdrawal);
+            state.unfinished.end_of(request_id);
+            push_frame(&mut state.open.beginnings, |bytes| encode::withdrawal(bytes, request_id));
         }
     }
 
     /// Adds a record.
-    pub(crate) fn add(self: &Arc<Self>, record: Record) -> Ticket {
-        let message = message_of(record);
-        self.add_own(self.lock(), message)
+    pub(crate) fn add(self: &Arc<Self>, record: &Record) -> Ticket {
+        self.add_own(self.lock(), record)
     }
 
     /// Adds the record of a request that had begun here.
-    pub(crate) fn end_request(self: &Arc<Self>, record: Record) -> Ticket {
-        let message = message_of(record);
+    pub(crate) fn end_request(self: &Arc<Self>, record: &Record, beginning: &Ticket) -> Ticket {
         let mut state = self.lock();
         // Also if the record is refused.
         state.begun = state.begun.saturating_sub(1);
         if state.refusal().is_none() {
-            state.unfinished.end_by(&message);
+            state.unfinished.end_of(&record.request_id);
+            let end = beginning.end_in(&state.open.promise);
+            state.open.ended.extend(end);
         }
-        self.add_own(state, message)
+        self.add_own(state, record)
     }
 
-    fn add_own(self: &Arc<Self>, state: MutexGuard<'_, State>, message: pb::Record) -> Ticket {
+    fn add_own(self: &Arc<Self>, state: MutexGuard<'_, State>, record: &Record) -> Ticket {
         self.submit(state, 1, |open| {
-            push_frame(&mut open.frames, message);
+            push_record(&mut open.frames, record);
             open.count += 1;
         })
     }
@@ -359,10 +404,12 @@ impl Committer {
     }
 
     fn urge(self: &Arc<Self>, mut state: MutexGuard<'_, State>) {
-        let was_urgent = std::mem::replace(&mut state.is_urgent, true);
+        state.is_urgent = true;
         if state.on_way.is_none() {
             self.send(state);
-        } else if state.is_gathering && (!was_urgent || self.has_enough(&state)) {
+        } else if state.gathers_for.is_some_and(|time| time > GAP || self.has_enough(&state)) {
+            // The thread is woken once.
+            state.gathers_for = None;
             drop(state);
             self.enough.notify_one();
         }
@@ -406,7 +453,10 @@ impl Committer {
             state.on_way = None;
             return;
         };
-        let Batch { frames, count, beginnings, copies, promise, .. } = std::mem::take(&mut state.open);
+        let next_batch = state.open.next();
+        let Batch { frames, count, beginnings, ended, witnessed, copies, promise, .. } =
+            std::mem::replace(&mut state.open, next_batch);
+        state.mark.open += 1;
         state.is_urgent = false;
         state.on_way_count = count as u64;
         state.on_way = Some(promise.fate());
@@ -416,8 +466,8 @@ impl Committer {
         head = own.last().map_or(head, |(_, after)| *after);
         let mut entries = Vec::with_capacity(own.len() + copies.len() + 1);
         let mut runs = Vec::with_capacity(entries.capacity());
-        // Before the records: some of these requests have ended already.
-        for piece in pieces(&beginnings) {
+        // Before the records, whose ends take beginnings back when the log is read.
+        for piece in pieces(&beginnings::without(beginnings, ended)).chain(pieces(&witnessed)) {
             entries.push(beginnings::entry(&terms.barrier, self.node, next, piece));
             next += 1;
         }
@@ -452,6 +502,7 @@ impl Committer {
         self.recent.add(batch.own);
         let mut state = self.lock();
         state.on_way_count = 0;
+        state.mark.durable_before = state.mark.open;
         if let Ok(tail) = &mut state.log {
             (tail.head, tail.next) = (batch.head, batch.next);
         }
@@ -466,11 +517,15 @@ impl Committer {
     /// Waits until the open batch has enough records, or has waited long enough after the batch before.
     fn gather<'a>(&self, mut state: MutexGuard<'a, State>, began: Instant) -> MutexGuard<'a, State> {
         while !(state.is_closing || state.is_urgent && self.has_enough(&state)) {
-            let until = began + if state.is_urgent { GAP } else { LINGER };
-            let Some(left) = until.checked_duration_since(Instant::now()).filter(|left| !left.is_zero()) else { break };
-            state.is_gathering = true;
-            (state, _) = self.enough.wait_timeout(state, left).unwrap_or_else(PoisonError::into_inner);
-            state.is_gathering = false;
+            // The shorter time comes first in any case, so the first request that waits need not wake this thread.
+            let passed = began.elapsed();
+            let time = if state.is_urgent || passed < GAP { GAP } else { LINGER };
+            if passed >= time {
+                break;
+            }
+            state.gathers_for = Some(time);
+            (state, _) = self.enough.wait_timeout(state, time - passed).unwrap_or_else(PoisonError::into_inner);
+            state.gathers_for = None;
         }
         state
     }
@@ -482,6 +537,7 @@ impl Committer {
         let mut state = self.lock();
         let open = std::mem::take(&mut state.open);
         state.log = Err(why.clone());
+        state.mark = Mark::new();
         state.failed = Some(Instant::now());
         state.on_way = None;
         state.is_urgent = false;

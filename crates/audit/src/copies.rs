@@ -8,14 +8,14 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
-use key_service::{Barrier, SealedKind, record_term};
+use key_service::{Barrier, record_term};
 use storage::log::LogEntry;
 use types::{NodeId, Timestamp};
 
 use crate::catalog::{Catalog, Index};
 use crate::packed::Packed;
 use crate::recent::RecentRuns;
-use crate::run::{Damaged, Facts, Head, RUN_BYTES, Run, frames, place};
+use crate::run::{Damaged, Facts, Head, RUN_BYTES, Run, frames, open};
 use crate::store::{ReadError, Reader, Store};
 
 /// Bytes of parcels after which an answer ends. They are few, because the node that asked writes them in one batch with
@@ -78,6 +78,15 @@ impl RecentParcels {
             is_next && *is_packed == packed && record_term(&parcel.sealed) == Some(term)
         };
         self.lock().iter().find(is_next).cloned()
+    }
+
+    /// The run of a parcel that has the record after a number. A packed parcel is a tenth of the bytes that the log has
+    /// for its records, and so is opened faster.
+    pub(crate) fn run_after(&self, cluster: &Barrier, node: NodeId, sequence: u64) -> Option<Run> {
+        let has_next =
+            |made: &&Made| made.parcel.node == node && (made.parcel.first - 1..made.last).contains(&sequence);
+        let Parcel { first, sealed, .. } = self.lock().iter().find(has_next)?.parcel.clone();
+        Run::open(cluster, node, first, &sealed).ok()
     }
 
     fn keep(&self, made: Option<&Made>) {
@@ -298,7 +307,7 @@ pub(crate) fn opened(
 
 /// Opens a parcel. Returns the head of the chain before it, and its runs.
 fn read(cluster: &Barrier, node: NodeId, first: u64, sealed: &[u8]) -> Result<(Head, Vec<Copied>), Damaged> {
-    let bytes = cluster.open(SealedKind::AuditRun, &place(node, first), sealed)?;
+    let bytes = open(cluster, node, first, sealed)?;
     if Packed::is_in(&bytes) {
         let packed = Packed::read(node, first, bytes)?;
         return Ok((packed.before, vec![Copied::Packed(packed)]));

@@ -94,3 +94,10 @@ pub(crate) fn full() -> Record {
         ..record
     }
 }
+
+/// The message of a record.
+pub(crate) fn encoded(record: &Record) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    crate::encode::record(&mut bytes, record);
+    bytes
+}

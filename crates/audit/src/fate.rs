@@ -1,5 +1,6 @@
 //! The fate of a batch: one answer for all who wait for it.
 
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use tokio::sync::Notify;
@@ -11,12 +12,24 @@ use crate::trail::Unavailable;
 pub(crate) struct Fate {
     result: OnceLock<Result<(), Unavailable>>,
     known: Notify,
+    /// Bytes of the batch's beginnings that a witness holds.
+    witnessed: AtomicUsize,
 }
 
 impl Fate {
     /// The result, if it is known.
     pub(crate) fn result(&self) -> Option<Result<(), Unavailable>> {
         self.result.get().cloned()
+    }
+
+    /// Bytes of the batch's beginnings that a witness holds.
+    pub(crate) fn witnessed(&self) -> usize {
+        self.witnessed.load(Ordering::Acquire)
+    }
+
+    /// Notes that witnesses hold the beginnings before `end`.
+    pub(crate) fn witness(&self, end: usize) {
+        self.witnessed.fetch_max(end, Ordering::AcqRel);
     }
 
     /// Waits until the batch is on disk, or cannot be written.
@@ -27,12 +40,15 @@ impl Fate {
             return result;
         }
         known.await;
+        self.known.notify_waiters();
         self.result().unwrap_or_else(|| Err(ended()))
     }
 
     fn end(&self, result: Result<(), Unavailable>) {
         if self.result.set(result).is_ok() {
-            self.known.notify_waiters();
+            // Each task that another thread wakes costs a system call. So one task is woken, and wakes the others. If it
+            // is dropped before that, `Notify` wakes the next one.
+            self.known.notify_one();
         }
     }
 }
@@ -65,4 +81,25 @@ impl Drop for Promise {
 
 fn ended() -> Unavailable {
     Unavailable("the audit trail has ended".to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::task::{Context, Poll, Waker};
+
+    use super::*;
+
+    #[test]
+    fn all_requests_learn_the_fate_even_if_the_first_one_has_left() {
+        let promise = Promise::default();
+        let fate = promise.fate();
+        let mut context = Context::from_waker(Waker::noop());
+        let mut waiting: Vec<_> = (0..4).map(|_| Box::pin(fate.come())).collect();
+        assert!(waiting.iter_mut().all(|request| request.as_mut().poll(&mut context).is_pending()));
+        promise.keep(Ok(()));
+        drop(waiting.remove(0));
+        for mut request in waiting {
+            assert_eq!(request.as_mut().poll(&mut context), Poll::Ready(Ok(())));
+        }
+    }
 }

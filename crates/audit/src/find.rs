@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use prost::Message;
 use types::{ClusterId, Timestamp};
 
-use crate::codec::record_of;
+use crate::decode::record_of;
 use crate::event_id::{event_id, place_of};
 use crate::record::Record;
 use crate::run::{Facts, Run, message};

@@ -3,7 +3,7 @@
 //! Names stand nowhere in the clear. An attribute is the beginning of a SHA-256 over a key of the file, the number of
 //! its kind and its value.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::HashMap;
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
@@ -18,7 +18,7 @@ pub(crate) const KEY_BYTES: usize = 16;
 const PAIR_BYTES: usize = 16;
 
 /// Kinds of attributes. Their numbers are part of the format.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug)]
 #[repr(u8)]
 enum Kind {
     Service = 1,
@@ -34,20 +34,21 @@ enum Kind {
 #[derive(Debug)]
 pub(crate) struct Builder {
     key: [u8; KEY_BYTES],
-    pairs: BTreeMap<u64, u64>,
+    pairs: HashMap<u64, u64>,
 }
 
 impl Builder {
-    pub(crate) const fn new(key: [u8; KEY_BYTES]) -> Self {
-        Self { key, pairs: BTreeMap::new() }
+    pub(crate) fn new(key: [u8; KEY_BYTES]) -> Self {
+        Self { key, pairs: HashMap::new() }
     }
 
     /// Adds the records of a block.
     pub(crate) fn add<'a>(&mut self, block: usize, messages: impl Iterator<Item = &'a [u8]>) {
-        let mut seen = HashSet::new();
+        // Most attributes are those of the record before.
+        let mut last = [None; Kind::ResourceName as usize + 1];
         for message in messages {
             each_attribute(message, &mut |kind, value| {
-                if seen.insert((kind, value)) {
+                if last[kind as usize].replace(value) != Some(value) {
                     *self.pairs.entry(hash(&self.key, kind, value)).or_default() |= 1 << (block % 64);
                 }
             });
@@ -59,10 +60,12 @@ impl Builder {
         self.pairs.len() as u64
     }
 
-    /// The pairs as they are written.
+    /// The pairs as they are written: in the order of their hashes.
     pub(crate) fn bytes(&self) -> Vec<u8> {
-        let mut bytes = Vec::with_capacity(self.pairs.len() * PAIR_BYTES);
-        for (hash, blocks) in &self.pairs {
+        let mut pairs: Vec<(u64, u64)> = self.pairs.iter().map(|(hash, blocks)| (*hash, *blocks)).collect();
+        pairs.sort_unstable();
+        let mut bytes = Vec::with_capacity(pairs.len() * PAIR_BYTES);
+        for (hash, blocks) in pairs {
             bytes.extend_from_slice(&hash.to_le_bytes());
             bytes.extend_from_slice(&blocks.to_le_bytes());
         }
@@ -175,11 +178,8 @@ fn each_field<'a>(mut message: &'a [u8], take: &mut impl FnMut(u32, &'a [u8])) {
 mod tests {
     use std::io::Write;
 
-    use prost::Message;
-
     use super::*;
-    use crate::codec::message_of;
-    use crate::examples::{full, read};
+    use crate::examples::{encoded, full, read};
 
     #[test]
     fn blocks_are_found_by_each_attribute_of_their_records() {
@@ -188,7 +188,7 @@ mod tests {
         other.actor.name = Some("bob".to_owned());
         other.action = "kms:Decrypt".to_owned();
         for (block, records) in [vec![read(1), read(2)], vec![other], vec![full()]].into_iter().enumerate() {
-            let messages: Vec<_> = records.into_iter().map(|record| message_of(record).encode_to_vec()).collect();
+            let messages: Vec<_> = records.iter().map(encoded).collect();
             builder.add(block, messages.iter().map(Vec::as_slice));
         }
         let mut file = tempfile::tempfile().unwrap();

@@ -12,6 +12,7 @@
 //! ```text
 //! commit    writes the records that come together with one sync
 //! beginnings are requests whose answers need not wait for their records
+//! witness   holds the beginnings of other members until their disks have them
 //! run       chains and seals them
 //! archive   compresses those that are older
 //! catalog   knows where they are, and find looks through them
@@ -24,9 +25,10 @@ mod archive;
 mod beginnings;
 mod catalog;
 mod cloudtrail;
-mod codec;
 mod commit;
 mod copies;
+mod decode;
+mod encode;
 mod event_id;
 mod fate;
 mod find;
@@ -44,6 +46,7 @@ mod search;
 mod store;
 mod trail;
 mod verify;
+mod witness;
 
 #[cfg(test)]
 mod examples;
@@ -61,3 +64,4 @@ pub use run::Head;
 pub use search::{Attribute, Located, Page, Place, Search};
 pub use trail::{BEGINNING_TIME, Ticket, Trail, TrailFuture, Unavailable};
 pub use verify::Anchor;
+pub use witness::Receipt;

@@ -16,6 +16,7 @@ use std::sync::{Arc, Condvar, Mutex, PoisonError, RwLock};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use key_service::Barrier;
 use prost::Message;
 use storage::log::LogStore;
@@ -23,9 +24,9 @@ use tokio::sync::Semaphore;
 use types::{NodeId, Timestamp, TrailChain};
 
 use crate::catalog::{Catalog, Index, Slot};
-use crate::codec::record_of;
 use crate::commit::{Committer, REQUEST_TIME, reason};
 use crate::copies::{Contradiction, Parcel, RecentParcels, Source, opened};
+use crate::decode::record_of;
 use crate::event_id::event_id;
 use crate::find::Finding;
 use crate::keys::OwnTerms;
@@ -37,6 +38,7 @@ use crate::search::{Located, Page, Place, Search};
 use crate::store::{Archived, Fault, OpenError, ReadError, Reader, Store, set_aside, sync};
 use crate::trail::{Ticket, Trail, TrailFuture, Unavailable};
 use crate::verify::{Anchor, verify};
+use crate::witness::{LEFT_OVER, Receipt, Witness};
 
 /// Steps by which the keeper's thread is less important than others.
 const NICE: i32 = 10;
@@ -108,6 +110,7 @@ struct Inner {
     passed: Mutex<BTreeSet<u64>>,
     /// Records for peers, as they were packed lately.
     parcels: RecentParcels,
+    witness: Witness,
     /// The next entry of the log at the last look of the keeper.
     seen: AtomicU64,
     is_closing: Mutex<bool>,
@@ -139,15 +142,53 @@ impl NodeTrail {
         self.inner.committer.write_beginnings(Box::new(may_begin));
     }
 
+    /// A note for another member, with the requests that have begun here lately. They need not wait for the disk once
+    /// the receipt is confirmed.
+    pub fn note(&self) -> Option<(Bytes, Receipt)> {
+        self.inner.committer.note(&self.inner.cluster)
+    }
+
+    /// A note without requests, by which a witness forgets the earlier ones that the disk has by now.
+    pub fn empty_note(&self) -> Bytes {
+        self.inner.committer.mark().note(&self.inner.cluster, self.inner.node, &[])
+    }
+
+    /// Takes the note of another member. Returns true if this node will record the requests in it, should that member
+    /// fail to.
+    pub fn witness(&self, node: NodeId, note: &[u8]) -> bool {
+        self.inner.witness.hold(node, note, &self.inner.cluster, &self.inner.committer)
+    }
+
+    /// Takes no more notes, because the node stops. Returns true if some are still held.
+    pub fn refuse_notes(&self) -> bool {
+        self.inner.witness.close();
+        self.inner.witness.has_notes()
+    }
+
+    /// Gives the log the requests of all notes that are held, so that the next start records them. It blocks.
+    pub fn write_notes(&self) {
+        if let Some(store) = self.inner.store() {
+            self.inner.look_at_notes(&store, Instant::now() + LEFT_OVER);
+        }
+    }
+
+    /// Does what the keeper would do for the notes of other members after some time.
+    #[cfg(test)]
+    pub(crate) fn look_at_notes_after(&self, time: Duration) {
+        self.inner.look_at_notes(&self.inner.store().unwrap(), Instant::now() + time);
+    }
+
     /// Moves the whole log to the archive, which has no beginnings. Programs of level 1 can open the trail afterwards,
     /// if beginnings were not allowed any more when this was called.
     ///
     /// # Errors
     /// The trail is not open, or cannot be written.
     pub async fn forget_beginnings(&self) -> io::Result<()> {
-        let committer = &self.inner.committer;
-        let until = Instant::now() + REQUEST_TIME;
-        while (committer.has_begun() || committer.has_unfinished()) && Instant::now() < until {
+        let (inner, committer) = (&self.inner, &self.inner.committer);
+        // The keeper takes a look to find that a request has no end, and the service another to record it.
+        let until = Instant::now() + REQUEST_TIME + 2 * LOOK_EVERY;
+        let is_busy = || committer.has_begun() || inner.witness.has_notes() || inner.needs_beginnings();
+        while is_busy() && Instant::now() < until {
             tokio::time::sleep(END_PAUSE).await;
         }
         committer.flush().durable().await.map_err(io::Error::other)?;
@@ -294,22 +335,22 @@ impl Trail for NodeTrail {
     }
 
     fn add(&self, record: Record) -> Ticket {
-        self.inner.committer.add(record)
+        self.inner.committer.add(&record)
     }
 
     fn has_beginnings(&self) -> bool {
         self.inner.committer.has_beginnings()
     }
 
-    fn begin(&self, beginning: Record) -> Option<Ticket> {
+    fn begin(&self, beginning: &Record) -> Option<Ticket> {
         self.inner.committer.begin(beginning)
     }
 
-    fn end(&self, record: Record) -> Ticket {
-        self.inner.committer.end_request(record)
+    fn end(&self, record: &Record, beginning: &Ticket) -> Ticket {
+        self.inner.committer.end_request(record, beginning)
     }
 
-    fn withdraw(&self, request_id: String) {
+    fn withdraw(&self, request_id: &str) {
         self.inner.committer.withdraw(request_id);
     }
 
@@ -377,6 +418,7 @@ impl Inner {
             searches: Arc::new(Semaphore::new(SEARCHES)),
             passed: Mutex::default(),
             parcels: RecentParcels::default(),
+            witness: Witness::default(),
             seen: AtomicU64::new(0),
             is_closing: Mutex::default(),
             closing: Condvar::new(),
@@ -422,6 +464,7 @@ impl Inner {
         if let Err(error) = store.terms.renew() {
             tracing::warn!(error = &error as &dyn std::error::Error, "the audit trail keeps an older barrier term");
         }
+        self.look_at_notes(&store, Instant::now());
         if let Err(error) = self.archive(&store) {
             tracing::warn!(error = error_line(&error), "older records of the audit trail stay in its log");
         }
@@ -434,13 +477,23 @@ impl Inner {
     /// the beginnings of requests that are under way.
     fn archive(&self, store: &Store) -> io::Result<()> {
         let seen = self.seen.swap(store.next(), Ordering::Relaxed);
-        while store.log.state().bytes > self.options.log_bytes && !self.committer.has_unfinished() {
+        while store.log.state().bytes > self.options.log_bytes && !self.needs_beginnings() {
             let (first, end) = (store.first(), store.next());
             if !self.archive_some(store, seen.min(end - (end - first) / KEPT_SHARE))? {
                 break;
             }
         }
         Ok(())
+    }
+
+    /// Tells whether beginnings in the log may still become records.
+    fn needs_beginnings(&self) -> bool {
+        // In the order in which a request passes from one to the other.
+        self.witness.misses_ends() || self.committer.has_unfinished()
+    }
+
+    fn look_at_notes(&self, store: &Store, now: Instant) {
+        self.witness.look(now, &self.cluster, store, &self.catalog, &self.committer);
     }
 
     /// Moves everything that the log has now to the archive.
@@ -530,7 +583,7 @@ impl Inner {
     fn tell_of_gap(&self, missing: u64) {
         tracing::warn!(missing, "the audit trail goes on with a gap");
         // Nobody waits for that record.
-        drop(self.committer.add(self.gap(missing)));
+        drop(self.committer.add(&self.gap(missing)));
     }
 
     /// Opens the files. Returns how many records were refused while there was no trail, and whether the log was lost.
@@ -581,7 +634,10 @@ impl Inner {
         let mut reader = Reader::new(&store);
         loop {
             let pass = |facts: &Facts, error: &ReadError| self.pass(facts, error);
-            let run = reader.readable_after(&self.catalog, node, last, pass).map_err(|error| unreadable(&error))?;
+            let run = match self.parcels.run_after(&self.cluster, node, last) {
+                None => reader.readable_after(&self.catalog, node, last, pass).map_err(|error| unreadable(&error))?,
+                run => run,
+            };
             let Some(run) = run else { return Ok(last) };
             for (sequence, frame) in run.frames().filter(|(sequence, _)| *sequence > last) {
                 // A record of another version is passed over.

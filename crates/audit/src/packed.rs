@@ -10,7 +10,6 @@ use bytes::Bytes;
 use key_service::{Barrier, SealedKind};
 use storage::log::{LogEntry, LogId, Payload};
 use types::{NodeId, Timestamp};
-use zeroize::Zeroizing;
 
 use crate::run::{Damaged, Facts, HASH_BYTES, Head, Run, place};
 
@@ -29,14 +28,14 @@ pub(crate) struct Packed {
     /// Ends of the chain before and after the run.
     pub(crate) before: Head,
     pub(crate) after: Head,
-    bytes: Zeroizing<Vec<u8>>,
+    bytes: Vec<u8>,
 }
 
 impl Packed {
     /// Compresses frames, whose facts and place in the chain are these.
     pub(crate) fn of(facts: Facts, before: Head, after: Head, frames: &[u8]) -> std::io::Result<Self> {
         let frames = zstd::bulk::compress(frames, LEVEL)?;
-        let mut bytes = Zeroizing::new(Vec::with_capacity(HEADER_BYTES + frames.len()));
+        let mut bytes = Vec::with_capacity(HEADER_BYTES + frames.len());
         bytes.extend_from_slice(&before.hash);
         bytes.extend_from_slice(&MARK);
         for number in [facts.count, facts.earliest.as_millis(), facts.latest.as_millis()] {
@@ -53,7 +52,7 @@ impl Packed {
     }
 
     /// Reads a packed run whose first record has a number.
-    pub(crate) fn read(node: NodeId, first: u64, bytes: Zeroizing<Vec<u8>>) -> Result<Self, Damaged> {
+    pub(crate) fn read(node: NodeId, first: u64, bytes: Vec<u8>) -> Result<Self, Damaged> {
         let mut rest = bytes.as_slice();
         let before = *take::<HASH_BYTES>(&mut rest)?;
         take::<{ MARK.len() }>(&mut rest)?;
@@ -74,7 +73,6 @@ impl Packed {
     pub(crate) fn unpack(&self) -> Result<Run, Damaged> {
         let packed = self.bytes.get(HEADER_BYTES..).unwrap_or_default();
         let frames = zstd::bulk::decompress(packed, FRAMES_BYTES_LIMIT).map_err(|_| Damaged::Packed)?;
-        let frames = Zeroizing::new(frames);
         let run = Run::parse(self.facts.node, self.facts.first, Run::bytes_of(self.before, &frames))?;
         if run.facts == self.facts { Ok(run) } else { Err(Damaged::Malformed) }
     }
@@ -100,15 +98,14 @@ fn take<'a, const N: usize>(bytes: &mut &'a [u8]) -> Result<&'a [u8; N], Damaged
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::codec::message_of;
     use crate::examples::{full, read};
-    use crate::run::push_frame;
+    use crate::run::push_record;
 
     #[test]
     fn a_packed_run_knows_its_place_and_is_the_same_when_it_is_unpacked() {
         let mut frames = Vec::new();
         for record in [read(7), full(), read(3)] {
-            push_frame(&mut frames, message_of(record));
+            push_record(&mut frames, &record);
         }
         let (run, after) = Run::cut(NodeId(4), Head::before_first(9), &frames).remove(0);
         let packed = Packed::of(run.facts, run.before(), after, run.frame_bytes()).unwrap();
@@ -117,7 +114,7 @@ mod tests {
         assert_eq!((read.facts, read.before, read.after), (run.facts, run.before(), after));
         assert_eq!(read.unpack().unwrap().bytes(), run.bytes());
         for length in 0..packed.bytes.len() {
-            let cut = Zeroizing::new(packed.bytes[..length].to_vec());
+            let cut = packed.bytes[..length].to_vec();
             assert!(Packed::read(NodeId(4), 10, cut).and_then(|packed| packed.unpack()).is_err(), "{length}");
         }
     }

@@ -18,10 +18,9 @@ use types::NodeId;
 use crate::archive::Archive;
 use crate::beginnings::{self, Unfinished};
 use crate::catalog::{Catalog, Index, Slot};
-use crate::codec::message_of;
 use crate::keys::OwnTerms;
 use crate::record::Record;
-use crate::run::{Head, Run, push_frame};
+use crate::run::{Head, Run, push_record};
 use crate::store::{ARCHIVE, LOG, OpenError, new_aside, sync};
 
 /// Folder of the new log until it is whole.
@@ -137,7 +136,7 @@ impl NewLog<'_> {
 
     fn finish(mut self, end: impl FnOnce(u64) -> (Head, Record)) -> io::Result<()> {
         let ((head, gap), mut frames) = (end(self.missing), Vec::new());
-        push_frame(&mut frames, message_of(gap));
+        push_record(&mut frames, &gap);
         for (run, _) in Run::cut(self.node, head, &frames) {
             self.push(run.entry(self.barrier, self.next));
         }

@@ -6,14 +6,13 @@
 
 use bytes::Bytes;
 use key_service::{Barrier, OpenError, SealedKind};
-use prost::Message;
 use sha2::{Digest, Sha256};
 use storage::log::{LogEntry, LogId, Payload};
 use types::{NodeId, Timestamp};
-use zeroize::Zeroizing;
 
+use crate::encode;
 use crate::packed::Packed;
-use crate::schema as pb;
+use crate::record::{Record, Value};
 
 /// Bytes of frames after which a run ends.
 pub(crate) const RUN_BYTES: usize = 64 << 10;
@@ -60,24 +59,30 @@ impl Head {
 }
 
 /// Appends a record as a frame. One that is too long loses members, and says so.
-pub(crate) fn push_frame(frames: &mut Vec<u8>, mut record: pb::Record) {
-    let mut length = record.encoded_len();
-    if length > RECORD_BYTES {
-        shorten(&mut record);
-        length = record.encoded_len();
+pub(crate) fn push_record(frames: &mut Vec<u8>, record: &Record) {
+    let start = frames.len();
+    if push_frame(frames, |bytes| encode::record(bytes, record)) > RECORD_BYTES {
+        frames.truncate(start);
+        // The texts that are left have bounds of their own.
+        push_frame(frames, |bytes| encode::record(bytes, &shortened(record)));
     }
-    // The texts that are left have bounds of their own.
-    frames.extend_from_slice(&u32::try_from(length).unwrap_or(u32::MAX).to_le_bytes());
-    frames.reserve(length);
-    record.encode(frames).expect("a vector has room for a message");
 }
 
-fn shorten(record: &mut pb::Record) {
-    record.parameters = Vec::new();
-    record.response = Vec::new();
-    record.resources.truncate(OBJECTS_KEPT);
-    let omitted = pb::Value { kind: Some(pb::value::Kind::Flag(true)) };
-    record.details = vec![pb::Member { name: "omitted".to_owned(), value: Some(omitted) }];
+/// Appends a frame, whose message `write` appends. Returns the bytes of the message.
+pub(crate) fn push_frame(frames: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>)) -> usize {
+    frames.extend_from_slice(&[0; LENGTH_BYTES]);
+    let start = frames.len();
+    write(frames);
+    let length = frames.len() - start;
+    frames[start - LENGTH_BYTES..start].copy_from_slice(&u32::try_from(length).unwrap_or(u32::MAX).to_le_bytes());
+    length
+}
+
+fn shortened(record: &Record) -> Record {
+    let details = vec![("omitted".to_owned(), Value::Flag(true))];
+    let mut short = Record { parameters: Vec::new(), response: Vec::new(), details, ..record.clone() };
+    short.resources.truncate(OBJECTS_KEPT);
+    short
 }
 
 /// The frames in `bytes`, each with its length in front. Bytes that are no frame end them.
@@ -112,10 +117,10 @@ pub(crate) fn message(frame: &[u8]) -> &[u8] {
     frame.get(LENGTH_BYTES..).unwrap_or_default()
 }
 
-/// Time of the record in a frame, without reading the rest of it.
-fn time(frame: &[u8]) -> Timestamp {
+/// Time of the record in a message, without reading the rest of it.
+pub(crate) fn time(message: &[u8]) -> Timestamp {
     // A time of zero is not written.
-    let [TIME_TAG, rest @ ..] = message(frame) else { return Timestamp::ZERO };
+    let [TIME_TAG, rest @ ..] = message else { return Timestamp::ZERO };
     let mut rest = rest;
     Timestamp::from_millis(prost::encoding::decode_varint(&mut rest).unwrap_or(0))
 }
@@ -151,19 +156,19 @@ impl Facts {
 /// A run in the clear.
 pub(crate) struct Run {
     pub(crate) facts: Facts,
-    /// Hash before the first frame, and the frames.
-    bytes: Zeroizing<Vec<u8>>,
+    /// Hash before the first frame, and the frames. They hold no secret, and so they are not wiped.
+    bytes: Vec<u8>,
 }
 
 impl Run {
     /// Reads a run whose first record has a number.
-    pub(crate) fn parse(node: NodeId, first: u64, bytes: Zeroizing<Vec<u8>>) -> Result<Self, Damaged> {
+    pub(crate) fn parse(node: NodeId, first: u64, bytes: Vec<u8>) -> Result<Self, Damaged> {
         let frames_bytes = bytes.get(HASH_BYTES..).ok_or(Damaged::Malformed)?;
         let (mut count, mut length) = (0, 0);
         let (mut earliest, mut latest) = (Timestamp::from_millis(u64::MAX), Timestamp::ZERO);
         for frame in frames(frames_bytes) {
             (count, length) = (count + 1, length + frame.len());
-            let time = time(frame);
+            let time = time(message(frame));
             (earliest, latest) = (earliest.min(time), latest.max(time));
         }
         if count == 0 || length != frames_bytes.len() || first == 0 || first.checked_add(count).is_none() {
@@ -184,8 +189,8 @@ impl Run {
     }
 
     /// The bytes of a run that follows `head`.
-    pub(crate) fn bytes_of(head: Head, frames: &[u8]) -> Zeroizing<Vec<u8>> {
-        let mut bytes = Zeroizing::new(Vec::with_capacity(HASH_BYTES + frames.len()));
+    pub(crate) fn bytes_of(head: Head, frames: &[u8]) -> Vec<u8> {
+        let mut bytes = Vec::with_capacity(HASH_BYTES + frames.len());
         bytes.extend_from_slice(&head.hash);
         bytes.extend_from_slice(frames);
         bytes
@@ -218,7 +223,7 @@ impl Run {
 
     /// Opens a run that was sealed for its place, and unpacks it if it is packed.
     pub(crate) fn open(barrier: &Barrier, node: NodeId, first: u64, sealed: &[u8]) -> Result<Self, Damaged> {
-        let bytes = barrier.open(SealedKind::AuditRun, &place(node, first), sealed)?;
+        let bytes = open(barrier, node, first, sealed)?;
         if Packed::is_in(&bytes) { Packed::read(node, first, bytes)?.unpack() } else { Self::parse(node, first, bytes) }
     }
 
@@ -250,6 +255,11 @@ pub(crate) enum Damaged {
     Malformed,
     #[error("records cannot be unpacked")]
     Packed,
+}
+
+/// Opens the bytes of a run, packed or not, that were sealed for its place.
+pub(crate) fn open(barrier: &Barrier, node: NodeId, first: u64, sealed: &[u8]) -> Result<Vec<u8>, Damaged> {
+    Ok(std::mem::take(&mut *barrier.open(SealedKind::AuditRun, &place(node, first), sealed)?))
 }
 
 /// Place of a run, to which its ciphertext is bound.

@@ -1,5 +1,7 @@
 //! The trail on disk: what it promises across reopening, damage and lost disks.
 
+mod witness;
+
 use std::fs;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
@@ -13,7 +15,8 @@ use types::{ClusterId, NodeId, Timestamp, TrailChain};
 
 use crate::examples::read;
 use crate::{
-    Anchor, Attribute, Head, MemoryTrail, NodeTrail, Page, Place, Record, Search, Trail, TrailOptions, Unavailable,
+    Anchor, Attribute, Head, MemoryTrail, NodeTrail, Page, Place, Record, Search, Ticket, Trail, TrailOptions,
+    Unavailable,
 };
 
 const SEGMENT_BYTES: u64 = 256 << 10;
@@ -421,21 +424,44 @@ async fn a_start_loses_only_the_damaged_entry_of_a_log_and_tells_of_it_once() {
 
 /// Writes down that requests have begun.
 async fn begin(trail: &NodeTrail, requests: impl IntoIterator<Item = Record>) {
-    let tickets: Vec<_> = requests.into_iter().map(|request| trail.begin(request).unwrap()).collect();
+    let tickets: Vec<_> = requests.into_iter().map(|request| trail.begin(&request).unwrap()).collect();
     for ticket in tickets {
         ticket.durable().await.unwrap();
     }
+}
+
+/// Adds the record of a request whose beginning was in an earlier batch.
+fn end(trail: &NodeTrail, record: &Record) -> Ticket {
+    trail.end(record, &Ticket::ended(Ok(())))
+}
+
+#[tokio::test]
+async fn a_batch_has_no_beginning_of_a_request_that_ends_in_it() {
+    let home = Home::new();
+    let trail = home.open();
+    trail.write_beginnings(|| true);
+    let beginning = trail.begin(&read(1)).unwrap();
+    drop(trail.end(&read(1), &beginning));
+    beginning.durable().await.unwrap();
+    assert!(!trail.logs_beginnings());
+
+    let beginnings = [2, 3, 4].map(|time| trail.begin(&read(time)).unwrap());
+    drop(trail.end(&read(3), &beginnings[1]));
+    drop(trail);
+    let trail = home.open();
+    assert_eq!(trail.take_unfinished(), [read(2), read(4)]);
+    assert_eq!(found(&trail, &all()).await, [read(3), read(1)]);
 }
 
 #[tokio::test]
 async fn requests_that_have_begun_and_not_ended_are_told_of_at_the_next_start() {
     let home = Home::new();
     let trail = home.open();
-    assert!(trail.begin(read(0)).is_none(), "nobody has allowed it");
+    assert!(trail.begin(&read(0)).is_none(), "nobody has allowed it");
     trail.write_beginnings(|| true);
     begin(&trail, (1..=4).map(read)).await;
-    drop(trail.end(read(2)));
-    trail.withdraw(read(3).request_id);
+    drop(end(&trail, &read(2)));
+    trail.withdraw(&read(3).request_id);
     assert!(trail.take_unfinished().is_empty(), "they are under way");
     drop(trail);
 
@@ -460,7 +486,7 @@ async fn beginnings_with_many_bytes_are_written_while_a_disk_is_slow() {
     // All of them wait together, and are more than an entry or a segment of the log takes.
     begin(&trail, (0..200).map(long)).await;
     for time in 0..199 {
-        drop(trail.end(long(time)));
+        drop(end(&trail, &long(time)));
     }
     drop(trail);
     assert_eq!(home.open().take_unfinished(), [long(199)]);
@@ -486,7 +512,7 @@ async fn requests_under_way_are_not_told_of_when_a_lost_disk_comes_back() {
     mount(&disk);
     until("the trail does not come back", async || trail.add(read(4)).durable().await.ok()).await;
     assert!(trail.take_unfinished().is_empty(), "they are under way");
-    trail.end(read(2)).durable().await.unwrap();
+    end(&trail, &read(2)).durable().await.unwrap();
     drop(trail);
     assert_eq!(home.open().take_unfinished(), [read(1)]);
 }
@@ -499,7 +525,7 @@ async fn the_archive_and_the_proof_pass_over_beginnings() {
     let mut records = requests(0..3_000);
     for some in records.chunks(100) {
         begin(&trail, some.to_vec()).await;
-        some.iter().for_each(|record| drop(trail.end(record.clone())));
+        some.iter().for_each(|record| drop(end(&trail, record)));
     }
     until("nothing is archived", async || (trail.archived() > 1_000).then_some(())).await;
     records.reverse();
@@ -521,9 +547,9 @@ async fn the_log_is_free_of_beginnings_when_the_level_is_taken_back() {
     begin(&trail, [read(1)]).await;
     assert!(trail.logs_beginnings());
     is_allowed.store(false, Ordering::Relaxed);
-    assert!(trail.begin(read(2)).is_none());
+    assert!(trail.begin(&read(2)).is_none());
     // The archive waits for the end of the last beginning.
-    let (forgotten, ()) = tokio::join!(trail.forget_beginnings(), async { drop(trail.end(read(1))) });
+    let (forgotten, ()) = tokio::join!(trail.forget_beginnings(), async { drop(end(&trail, &read(1))) });
     forgotten.unwrap();
     add(&trail, [read(2)]).await;
     assert!(!trail.logs_beginnings());
@@ -762,4 +788,26 @@ async fn a_flipped_bit_never_changes_a_record_and_never_stops_the_node() {
     fs::write(&segment, &log).unwrap();
     fs::write(&terms_file, &terms).unwrap();
     assert_eq!(found(&home.open(), &all()).await, expected);
+}
+
+#[tokio::test]
+async fn each_record_is_passed_once_from_any_number_on_whether_or_not_a_parcel_has_it() {
+    let home = Home::new();
+    let of_peer = home.of_peer();
+    let (trail, peer) = (home.open(), of_peer.open());
+    peer.write_beginnings(|| true);
+    for times in [1..=3, 4..=6] {
+        add(&trail, times.map(read)).await;
+        copy(&trail, &peer).await;
+    }
+    add(&trail, (7..=9).map(read)).await;
+    let last = trail.head().unwrap().sequence;
+    for left in 0..=9 {
+        let mut times = Vec::new();
+        let through = trail.each_after(trail.node(), last - left, &mut |located| {
+            times.push(located.record.time.as_millis());
+            true
+        });
+        assert_eq!((through, times), (Ok(last), (10 - left..=9).collect()));
+    }
 }

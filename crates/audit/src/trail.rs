@@ -10,7 +10,7 @@ use std::time::Duration;
 use types::NodeId;
 
 use crate::commit::Committer;
-use crate::fate::Fate;
+use crate::fate::{Fate, Promise};
 use crate::record::Record;
 use crate::search::{Located, Page, Search};
 
@@ -53,17 +53,17 @@ pub trait Trail: Send + Sync {
 
     /// Writes down that a request has begun, so that its answer need not wait for the record of its end. That record
     /// comes by [`Self::end`], or [`Self::withdraw`] tells that none will. `None` from a trail without beginnings.
-    fn begin(&self, _beginning: Record) -> Option<Ticket> {
+    fn begin(&self, _beginning: &Record) -> Option<Ticket> {
         None
     }
 
-    /// Adds the record of a request that had begun.
-    fn end(&self, record: Record) -> Ticket {
-        self.add(record)
+    /// Adds the record of a request that had begun, and had got that ticket then.
+    fn end(&self, record: &Record, _beginning: &Ticket) -> Ticket {
+        self.add(record.clone())
     }
 
     /// Takes back the beginning of a request that gets no record of its own.
-    fn withdraw(&self, _request_id: String) {}
+    fn withdraw(&self, _request_id: &str) {}
 
     /// Writes what has begun without waiting for more.
     fn hasten(&self) {}
@@ -98,7 +98,12 @@ pub struct Ticket(State);
 #[derive(Debug)]
 enum State {
     Ended(Result<(), Unavailable>),
-    Waiting { fate: Arc<Fate>, committer: Arc<Committer> },
+    Waiting {
+        fate: Arc<Fate>,
+        committer: Arc<Committer>,
+        /// End of a beginning among those of its batch; `None` for a record, which no witness gets.
+        beginning_end: Option<usize>,
+    },
 }
 
 impl Ticket {
@@ -109,18 +114,41 @@ impl Ticket {
 
     /// The ticket of a record that is on its way to the disk.
     pub(crate) const fn waiting(fate: Arc<Fate>, committer: Arc<Committer>) -> Self {
-        Self(State::Waiting { fate, committer })
+        Self(State::Waiting { fate, committer, beginning_end: None })
     }
 
-    /// Waits until the record is on disk.
+    /// The ticket of a beginning that ends there among those of its batch.
+    pub(crate) const fn of_beginning(fate: Arc<Fate>, committer: Arc<Committer>, end: usize) -> Self {
+        Self(State::Waiting { fate, committer, beginning_end: Some(end) })
+    }
+
+    /// The same ticket, for a request that no witness is enough for.
+    #[must_use]
+    pub fn without_witness(mut self) -> Self {
+        if let State::Waiting { beginning_end, .. } = &mut self.0 {
+            *beginning_end = None;
+        }
+        self
+    }
+
+    /// End of the beginning among those of a batch, if that is its batch.
+    pub(crate) fn end_in(&self, batch: &Promise) -> Option<usize> {
+        match &self.0 {
+            State::Waiting { fate, beginning_end, .. } if batch.is_of(fate) => *beginning_end,
+            _ => None,
+        }
+    }
+
+    /// Waits until the record is on disk, unless it is a beginning that a witness holds.
     ///
     /// # Errors
     /// The record could not be written.
     pub async fn durable(self) -> Result<(), Unavailable> {
         match self.0 {
             State::Ended(result) => result,
-            State::Waiting { fate, committer } => match fate.result() {
+            State::Waiting { fate, committer, beginning_end } => match fate.result() {
                 Some(result) => result,
+                None if beginning_end.is_some_and(|end| end <= fate.witnessed()) => Ok(()),
                 None => {
                     committer.hasten_for(&fate);
                     fate.come().await

@@ -367,6 +367,8 @@ pub(crate) struct Audit {
     days: u32,
     /// Bytes of the archive beyond which its oldest records go earlier.
     max_bytes: u64,
+    /// The place that must have the request of a read before its value leaves.
+    pub(crate) durable: Durable,
     /// Other places that get the records of this node.
     pub(crate) file: Option<AuditFile>,
     pub(crate) syslog: Option<SyslogServer>,
@@ -420,9 +422,19 @@ pub(crate) struct HttpsCollector {
     pub(crate) authorization_file: Option<PathBuf>,
 }
 
+/// The place that has the beginning of a read before its answer leaves.
+#[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Durable {
+    /// The disk of this node.
+    Disk,
+    /// The memory of this node and of another member, or else the disk.
+    TwoMachines,
+}
+
 impl Default for Audit {
     fn default() -> Self {
-        Self { days: 90, max_bytes: 16 << 30, file: None, syslog: None, https: None }
+        Self { days: 90, max_bytes: 16 << 30, durable: Durable::Disk, file: None, syslog: None, https: None }
     }
 }
 

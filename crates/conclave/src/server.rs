@@ -332,7 +332,7 @@ async fn serve(config: Arc<Config>, args: &ServerArgs) -> anyhow::Result<End> {
     let trail = trail::open(&config, barrier.clone()).await.context("the audit trail")?;
     trail::write_beginnings(&replica, &trail);
     custody.look_after(trail.clone());
-    replica.show_trail(Arc::new(OfPeers(trail.clone())));
+    replica.show_trail(Arc::new(OfPeers { trail: trail.clone(), durable: config.audit.durable }));
     tokio::spawn(trail::keep_copies(replica.clone(), trail.clone()));
     tokio::spawn(trail::keep_anchors(replica.clone(), trail.clone()));
     let sinks = sinks::start(&config, &trail)?;
@@ -437,6 +437,10 @@ async fn serve(config: Arc<Config>, args: &ServerArgs) -> anyhow::Result<End> {
     let patience = if matches!(ended, Ok(End::Sealed)) { SEAL_PATIENCE } else { Duration::MAX };
     if tokio::time::timeout(patience, stop_serving(&stop_clients, clients)).await.is_err() {
         tracing::warn!("the node is sealed before its connections have ended");
+    }
+    let settled = trail::settle_notes(trail.clone(), config.audit.durable);
+    if tokio::time::timeout(patience.min(TRAIL_PATIENCE), settled).await.is_err() {
+        tracing::warn!("the node stops before it has written down the requests that it holds for its peers");
     }
     // Acknowledged writes are durable. A checkpoint that is cut off here is like one that a crash cuts off, and a seal
     // must not wait for a disk.

@@ -24,6 +24,7 @@ use crate::network::Traffic;
 use crate::pace;
 use crate::reads::Marks;
 use crate::replica::Inner;
+use crate::trail::TrailNote;
 
 /// The barrier could not be passed before the deadline: no leader, or no quorum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -231,8 +232,10 @@ impl Inner {
             return Some(Round { began, index: read.index(), access_index: read.index() });
         }
         let mut client = self.peer_client(leader, Traffic::Forward)?;
-        let response = client.read_index(pb::ReadIndexRequest { access }).await;
+        let (trail_note, answered) = TrailNote::of(self.trail.get().map(Arc::as_ref));
+        let response = client.read_index(pb::ReadIndexRequest { access, trail_note }).await;
         let response = response.inspect_err(|status| self.peers.heard(status)).ok()?.into_inner();
+        answered(response.is_witness);
         match response.result? {
             pb::read_index_response::Result::Index(index) => {
                 // A leader of a version before says nothing.

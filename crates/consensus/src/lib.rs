@@ -90,6 +90,6 @@ pub use sealed_peer::SealedPeer;
 pub use standing::Expelled;
 pub use state::Proposal;
 pub use status::{LocalStatus, PeerError, PeerStatus, Role};
-pub use trail::{TrailParcel, TrailSource};
+pub use trail::{TrailNote, TrailParcel, TrailSource};
 pub use transfer::TransferError;
 pub use upgrade::{NodeLevels, UpgradeError, UpgradeStatus};

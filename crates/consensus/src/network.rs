@@ -9,7 +9,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::future::Future;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
@@ -42,6 +42,7 @@ use crate::peer_client::Calls;
 use crate::peer_proof::HolderOfTerms;
 use crate::raft_types::{Config, Node, RpcError, Snapshot, SnapshotState, Vote};
 use crate::standing::{self, DATA_METADATA, Expelled, Standing};
+use crate::trail::{TrailNote, TrailSource};
 use crate::wire::{self, Malformed};
 
 /// Pause before a peer that could not be reached is tried again.
@@ -124,6 +125,8 @@ pub(crate) struct Peers {
     pub(crate) standing: Standing,
     pub(crate) boots: BootRecords,
     pub(crate) acknowledged: Acknowledged,
+    /// The audit trail, whose notes go with heartbeats.
+    pub(crate) trail: OnceLock<Weak<dyn TrailSource>>,
 }
 
 impl Peers {
@@ -137,8 +140,12 @@ impl Peers {
         boots: BootRecords,
     ) -> Self {
         let (standing, acknowledged) = (Standing::new(), Acknowledged::default());
-        let dialled = ArcSwap::default();
-        Self { this, tls, dial, barrier, publisher, silence, dialled, standing, boots, acknowledged }
+        let (dialled, trail) = (ArcSwap::default(), OnceLock::new());
+        Self { this, tls, dial, barrier, publisher, silence, dialled, standing, boots, acknowledged, trail }
+    }
+
+    fn trail(&self) -> Option<Arc<dyn TrailSource>> {
+        self.trail.get()?.upgrade()
     }
 
     /// A client for one kind of traffic to `target`.
@@ -381,10 +388,18 @@ impl RaftNetworkV2<Config> for Connection {
     ) -> Result<AppendEntriesResponse<Config>, RpcError> {
         let mut client = self.client(Traffic::Control)?;
         let (answers, previous) = (self.answers(&rpc.vote), rpc.prev_log_id);
-        let call = client.heartbeat(wire::append_to(rpc));
+        let (trail_note, answered) = TrailNote::of(self.peers.trail().as_deref());
+        let call = client.heartbeat(pb::AppendRequest { trail_note, ..wire::append_to(rpc) });
         let answer = self.call(RPCTypes::AppendEntries, &option, call).await;
         self.log_change(answer.as_ref().err());
-        let answer = wire::append_response_from(answer?).map_err(malformed)?;
+        let answer = answer?;
+        answered(answer.is_witness);
+        if !answer.trail_note.is_empty()
+            && let Some(trail) = self.peers.trail()
+        {
+            trail.witness(self.target, &answer.trail_note);
+        }
+        let answer = wire::append_response_from(answer).map_err(malformed)?;
         if let (AppendEntriesResponse::Conflict, Some(previous)) = (&answer, previous) {
             // A heartbeat asks for what was acknowledged, so openraft takes every conflict for a reversion.
             answers.of(self.data()).conflict(previous.index).map_err(withheld)?;

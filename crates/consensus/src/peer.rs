@@ -260,11 +260,15 @@ impl Raft for PeerService {
 
     async fn heartbeat(&self, request: Request<pb::AppendRequest>) -> Result<Response<pb::AppendResponse>, Status> {
         let sender = self.sender(&request)?;
-        let request = wire::append_from(request.into_inner())?;
+        let mut request = request.into_inner();
+        let note = std::mem::take(&mut request.trail_note);
+        let request = wire::append_from(request)?;
         must_be_from(sender, &request.vote)?;
         self.inner.must_keep_applied(sender, ids_of(&request))?;
-        let response = self.inner.hear(request).await.map_err(fatal)?;
-        Ok(self.answer(wire::append_response_to(response)))
+        let response = wire::append_response_to(self.inner.hear(request).await.map_err(fatal)?);
+        let is_witness = self.inner.witness(sender, &note);
+        let trail_note = self.inner.trail.get().map(|trail| trail.empty_note()).unwrap_or_default();
+        Ok(self.answer(pb::AppendResponse { is_witness, trail_note, ..response }))
     }
 
     async fn vote(&self, request: Request<pb::VoteRequest>) -> Result<Response<pb::VoteResponse>, Status> {
@@ -328,16 +332,17 @@ impl Raft for PeerService {
         request: Request<pb::ReadIndexRequest>,
     ) -> Result<Response<pb::ReadIndexResponse>, Status> {
         use pb::read_index_response::Result as Answer;
-        self.member(&request)?;
+        let member = self.member(&request)?;
         let leader = self.inner.leader();
         if leader != Some(self.inner.id) {
             let answer = Answer::NotLeader(wire::not_leader_to(leader));
-            return Ok(self.answer(pb::ReadIndexResponse { result: Some(answer), access_index: 0 }));
+            return Ok(self.answer(pb::ReadIndexResponse { result: Some(answer), ..Default::default() }));
         }
         let deadline = Instant::now() + limits::FORWARD_TIMEOUT;
         let index = self.inner.rounds.read_index(deadline).await.map_err(|e| Status::unavailable(e.to_string()))?;
         let access_index = if request.get_ref().access { self.inner.access_index(index).await } else { 0 };
-        Ok(self.answer(pb::ReadIndexResponse { result: Some(Answer::Index(index)), access_index }))
+        let is_witness = self.inner.witness(member, &request.get_ref().trail_note);
+        Ok(self.answer(pb::ReadIndexResponse { result: Some(Answer::Index(index)), access_index, is_witness }))
     }
 
     async fn supersede(

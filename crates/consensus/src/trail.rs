@@ -43,6 +43,33 @@ impl std::fmt::Debug for TrailParcel {
     }
 }
 
+/// Requests that have begun on a node, which another member holds until the disk of the node has them.
+pub struct TrailNote {
+    /// The requests, sealed.
+    pub sealed: Bytes,
+    /// Called if the member says that it holds them.
+    pub confirm: Box<dyn FnOnce() + Send>,
+}
+
+impl TrailNote {
+    /// The bytes for a message, and a function that takes the answer of the member.
+    pub(crate) fn of(trail: Option<&dyn TrailSource>) -> (Bytes, impl FnOnce(bool) + Send + use<>) {
+        let (sealed, confirm) = trail.and_then(TrailSource::note).map(|note| (note.sealed, note.confirm)).unzip();
+        let answered = move |is_witness: bool| {
+            if let Some(confirm) = confirm.filter(|_| is_witness) {
+                confirm();
+            }
+        };
+        (sealed.unwrap_or_default(), answered)
+    }
+}
+
+impl std::fmt::Debug for TrailNote {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "TrailNote({} bytes)", self.sealed.len())
+    }
+}
+
 /// The audit trail that a node has, as its peers read it. The functions that return a result block.
 pub trait TrailSource: Send + Sync {
     /// Tells whether the trail takes records.
@@ -51,6 +78,22 @@ pub trait TrailSource: Send + Sync {
     /// Writes the requests that have begun, without waiting for that. It is called when reads begin to wait for the
     /// quorum, so that the disk works meanwhile.
     fn hasten(&self);
+
+    /// The requests that have begun, for the member that a read index is asked of or confirmed by; `None` if the trail
+    /// relies on its disk alone.
+    fn note(&self) -> Option<TrailNote> {
+        None
+    }
+
+    /// A note that only tells which earlier ones the disk has by now; no bytes if the trail sends no notes.
+    fn empty_note(&self) -> Bytes {
+        Bytes::new()
+    }
+
+    /// Takes the note of a member. Returns true if it is held.
+    fn witness(&self, _node: NodeId, _note: &[u8]) -> bool {
+        false
+    }
 
     /// Has the files hold nothing any more that a program without a higher level could not read.
     fn forget_above(&self, level: Level) -> BoxFuture<'_, io::Result<()>>;
@@ -72,6 +115,7 @@ impl Replica {
     /// Lets the other members copy the audit trail that this node has.
     pub fn show_trail(&self, source: Arc<dyn TrailSource>) {
         // There is one trail in a node.
+        let _first = self.inner.peers.trail.set(Arc::downgrade(&source));
         let _first = self.inner.trail.set(source);
     }
 
@@ -154,6 +198,11 @@ impl Inner {
     /// Returns whether requests can be recorded here.
     pub(crate) fn takes_records(&self) -> bool {
         self.trail.get().is_none_or(|trail| trail.is_ready())
+    }
+
+    /// Gives the trail the note of a member. Returns whether it is held.
+    pub(crate) fn witness(&self, node: NodeId, note: &[u8]) -> bool {
+        !note.is_empty() && self.trail.get().is_some_and(|trail| trail.witness(node, note))
     }
 
     pub(crate) async fn verify_trail(&self) -> io::Result<Vec<TrailChain>> {

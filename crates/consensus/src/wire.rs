@@ -129,6 +129,7 @@ pub(crate) fn append_to(request: AppendEntriesRequest<Config>) -> pb::AppendRequ
         previous: request.prev_log_id.map(log_id_to),
         entries: request.entries.into_iter().map(entry_to).collect(),
         committed: request.leader_commit.map(log_id_to),
+        ..Default::default()
     }
 }
 
@@ -144,15 +145,12 @@ pub(crate) fn append_from(request: pb::AppendRequest) -> Result<AppendEntriesReq
 /// The answer to one message of an append stream.
 pub(crate) fn stream_result_to(result: StreamAppendResult<Config>) -> pb::AppendResponse {
     use pb::append_response::Kind;
-    match result {
-        Ok(log_id) => pb::AppendResponse { kind: Kind::Success.into(), log_id: log_id.map(log_id_to), vote: None },
-        Err(StreamAppendError::Conflict(log_id)) => {
-            pb::AppendResponse { kind: Kind::Conflict.into(), log_id: Some(log_id_to(log_id)), vote: None }
-        }
-        Err(StreamAppendError::HigherVote(vote)) => {
-            pb::AppendResponse { kind: Kind::HigherVote.into(), log_id: None, vote: Some(vote_to(&vote)) }
-        }
-    }
+    let (kind, log_id, vote) = match result {
+        Ok(log_id) => (Kind::Success, log_id, None),
+        Err(StreamAppendError::Conflict(log_id)) => (Kind::Conflict, Some(log_id), None),
+        Err(StreamAppendError::HigherVote(vote)) => (Kind::HigherVote, None, Some(vote_to(&vote))),
+    };
+    pb::AppendResponse { kind: kind.into(), log_id: log_id.map(log_id_to), vote, ..Default::default() }
 }
 
 pub(crate) fn stream_result_from(response: pb::AppendResponse) -> Result<StreamAppendResult<Config>, Malformed> {
@@ -175,9 +173,9 @@ pub(crate) fn append_response_to(response: AppendEntriesResponse<Config>) -> pb:
         AppendEntriesResponse::Success => (Kind::Success, None, None),
         AppendEntriesResponse::PartialSuccess(log_id) => (Kind::Partial, log_id, None),
         AppendEntriesResponse::Conflict => (Kind::Conflict, None, None),
-        AppendEntriesResponse::HigherVote(vote) => (Kind::HigherVote, None, Some(vote)),
+        AppendEntriesResponse::HigherVote(vote) => (Kind::HigherVote, None, Some(vote_to(&vote))),
     };
-    pb::AppendResponse { kind: kind.into(), log_id: log_id.map(log_id_to), vote: vote.as_ref().map(vote_to) }
+    pb::AppendResponse { kind: kind.into(), log_id: log_id.map(log_id_to), vote, ..Default::default() }
 }
 
 pub(crate) fn append_response_from(response: pb::AppendResponse) -> Result<AppendEntriesResponse<Config>, Malformed> {

@@ -272,9 +272,13 @@ impl<R: Replicated> Door<R> {
 
     /// Has a request written down before its caller is proved, if this node knows the credential.
     fn begin(&self, caller: &Caller, asked: &mut dyn Passing, record: &mut OpenRecord<'_>) {
-        if IS_AUDITED && self.recording.trail.has_beginnings() && self.knows(caller) {
+        if !IS_AUDITED || !self.recording.trail.has_beginnings() {
+            return;
+        }
+        let published = self.replicated.local_state();
+        if self.authenticator.knows(&caller.credential, &published.state) {
             asked.show(record);
-            record.begin(self.authenticator.claimed(&caller.credential, &self.replicated.local_state().state));
+            record.begin(self.authenticator.claimed(&caller.credential, &published.state));
         }
     }
 

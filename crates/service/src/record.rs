@@ -16,7 +16,8 @@
 //!
 //! A request that may need that is written down when it comes, while it waits for the cluster, and its answer waits for
 //! nothing more: the record of its end follows some milliseconds later. Only an answer that comes late waits for it.
-//! `unfinished` has the requests that a crash cut off.
+//! `unfinished` has the requests that a crash cut off. With `durable = "two-machines"` the beginning of a read need
+//! not be on the disk if another member holds it.
 
 mod actor;
 mod answered;
@@ -212,9 +213,9 @@ pub(crate) struct OpenRecord<'a> {
     /// Secrets of a batch.
     batch: Vec<batch::Asked>,
     applied_index: Option<u64>,
-    /// True once the trail has the beginning of the request.
-    pub(crate) has_begun: bool,
-    /// Proof that the beginning will be durable.
+    /// The beginning of the request, which becomes the record of its end. The box keeps futures small.
+    begun: Option<Box<audit::Record>>,
+    /// Proof that the beginning will be durable, if the trail has taken it.
     beginning: Option<Ticket>,
     /// True for commands that must work in times of trouble. The log has a line of each.
     may_go_without: bool,
@@ -238,7 +239,7 @@ impl<'a> OpenRecord<'a> {
             answered: Answered::default(),
             batch: Vec::new(),
             applied_index: None,
-            has_begun: false,
+            begun: None,
             beginning: None,
             may_go_without: false,
             is_written: false,
@@ -283,23 +284,33 @@ impl<'a> OpenRecord<'a> {
     /// Writes down that the request has come. The trail syncs it when the next reads wait for the quorum. `claimed` is
     /// the principal that the token of a session names.
     pub(crate) fn begin(&mut self, claimed: Option<Proved>) {
-        let (caller, time) = (self.caller, self.recording.now());
+        let mut record = self.bare();
         let (principal, session) = claimed.map(|claimed| (claimed.principal, claimed.session)).unzip();
+        record.actor = actor::actor(self.caller, principal.as_ref(), session.flatten().as_deref(), record.time);
+        self.parameters.show(&mut record, true);
+        self.beginning = self.recording.trail.begin(&record);
+        self.begun = Some(record);
+    }
+
+    /// Tells whether [`Self::begin`] was called. The record has the members of the request then.
+    pub(crate) const fn has_begun(&self) -> bool {
+        self.begun.is_some()
+    }
+
+    /// The facts that the beginning and the end of a request have in common.
+    fn bare(&self) -> Box<audit::Record> {
         let (service, name) = self.event();
-        let mut beginning = audit::Record::new(time, Kind::Call, [service, ":", name].concat());
-        beginning.read_only = is_read_only(name);
-        beginning.region = self.recording.region_of(service, &caller.region);
-        beginning.actor = actor::actor(caller, principal.as_ref(), session.flatten().as_deref(), time);
-        beginning.request_id.clone_from(&caller.request_id);
-        beginning.address = caller.peer.map(|address| address.to_canonical());
-        beginning.parameters = self.parameters.clone().shown(true);
-        self.beginning = self.recording.trail.begin(beginning);
-        self.has_begun = self.beginning.is_some();
+        let mut record = Box::new(audit::Record::new(self.recording.now(), Kind::Call, [service, ":", name].concat()));
+        record.read_only = is_read_only(name);
+        record.region = self.recording.region_of(service, &self.caller.region);
+        record.request_id.clone_from(&self.caller.request_id);
+        record.address = self.caller.peer.map(|address| address.to_canonical());
+        record
     }
 
     /// Has the trail sync the beginning of a change, which waits for no read index, while the cluster agrees.
     pub(crate) async fn hasten(&self) {
-        if self.has_begun {
+        if self.beginning.is_some() {
             // Requests that have arrived together share a sync.
             tokio::task::yield_now().await;
             self.recording.trail.hasten();
@@ -342,11 +353,13 @@ impl<'a> OpenRecord<'a> {
         let must_wait = result.is_ok() && (has_changed || self.answered.has_secret);
         let may_go_without = self.may_go_without;
         let until = deadline(self.caller).max(Instant::now() + DURABLE_TIME);
-        let beginning = self.beginning.take().filter(|_| self.caller.arrived.elapsed() < BEGINNING_TIME);
-        let of_end = self.write(ending, result.as_ref().err());
+        let is_in_time = self.beginning.is_some() && self.caller.arrived.elapsed() < BEGINNING_TIME;
+        let mut of_end = Vec::new();
+        self.write(ending, result.as_ref().err(), &mut |ticket| of_end.extend((!is_in_time).then_some(ticket)));
+        let beginning = self.beginning.take().filter(|_| is_in_time);
         drop(self);
-        let tickets = beginning.map_or(of_end, |beginning| vec![beginning]);
-        for ticket in tickets.into_iter().filter(|_| must_wait) {
+        for ticket in beginning.into_iter().chain(of_end).filter(|_| must_wait) {
+            let ticket = if has_changed { ticket.without_witness() } else { ticket };
             let recorded = tokio::time::timeout_at(until.into(), ticket.durable()).await;
             match recorded.unwrap_or_else(|_| Err(Unavailable(TOO_SLOW.to_owned()))) {
                 Ok(()) => {}
@@ -364,7 +377,8 @@ impl<'a> OpenRecord<'a> {
         (service, self.operation.map_or(name, |operation| operation.name))
     }
 
-    fn write(&mut self, ending: Ending, error: Option<&ApiError>) -> Vec<Ticket> {
+    /// Writes the line of the log and the records. `take` gets the ticket of each record.
+    fn write(&mut self, ending: Ending, error: Option<&ApiError>, take: &mut dyn FnMut(Ticket)) {
         self.is_written = true;
         self.recording.log(&Record {
             action: self.action,
@@ -378,41 +392,42 @@ impl<'a> OpenRecord<'a> {
             duration: self.caller.arrived.elapsed(),
         });
         if !IS_AUDITED {
-            return Vec::new();
+            return;
         }
         let failure = match ending {
             Ending::Abandoned => Some(Failure { code: ABANDONED.to_owned(), message: ABANDONED_TEXT.to_owned() }),
             _ => error.map(|error| failure(error.code.aws_name(), &error.message)),
         };
-        let (trail, has_begun) = (&self.recording.trail, std::mem::take(&mut self.has_begun));
-        let is_stranger = self.principal.is_none() && self.federation.is_none();
-        if is_stranger {
-            self.parameters = Parameters::default();
-            let record = self.record(failure);
-            if has_begun {
-                trail.withdraw(record.request_id.clone());
-            }
-            return self.recording.add_stranger(record);
-        }
+        let trail = &self.recording.trail;
         let mut record = self.record(failure);
+        if self.principal.is_none() && self.federation.is_none() {
+            record.parameters.clear();
+            if self.beginning.is_some() {
+                trail.withdraw(&record.request_id);
+            }
+            return self.recording.add_stranger(*record).into_iter().for_each(take);
+        }
         let batch = self.of_batch(&record);
         let copy = copy_for_owner(&mut record);
-        let mut tickets = vec![if has_begun { trail.end(record) } else { trail.add(record) }];
-        tickets.extend(copy.map(|copy| trail.add(copy)));
+        take(match &self.beginning {
+            Some(beginning) => trail.end(&record, beginning),
+            None => trail.add(*record),
+        });
+        copy.into_iter().for_each(|copy| take(trail.add(copy)));
         for mut record in batch {
             let copy = copy_for_owner(&mut record);
-            tickets.push(trail.add(record));
-            tickets.extend(copy.map(|copy| trail.add(copy)));
+            take(trail.add(record));
+            copy.into_iter().for_each(|copy| take(trail.add(copy)));
         }
-        tickets
     }
 
-    fn record(&mut self, failure: Option<Failure>) -> audit::Record {
-        let (caller, time) = (self.caller, self.recording.now());
-        let (service, name) = self.event();
-        let mut actor = actor::actor(caller, self.principal.as_ref(), self.session.as_deref(), time);
+    fn record(&mut self, failure: Option<Failure>) -> Box<audit::Record> {
+        let (caller, (_, name)) = (self.caller, self.event());
+        let mut record = self.begun.take().unwrap_or_else(|| self.bare());
+        record.time = self.recording.now();
+        record.actor = actor::actor(caller, self.principal.as_ref(), self.session.as_deref(), record.time);
         if let Some(federation) = &self.federation {
-            actor = actor::vouched(actor, federation);
+            record.actor = actor::vouched(record.actor, federation);
         }
         let Answered { members, arn, version_id, .. } = std::mem::take(&mut self.answered);
         let mut decision = self.decision.take();
@@ -421,32 +436,16 @@ impl<'a> OpenRecord<'a> {
         let resource = made.or_else(|| decision.as_mut()?.resource.take());
         let account = self.principal.as_ref().and_then(Principal::account);
         let account = account.or_else(|| resource.as_ref()?.account);
-        let account = account.or_else(|| self.recording.account_of_stranger(caller));
-        let subject = self.subject.take().map(|subject| ("subject".to_owned(), Value::Text(subject)));
-        audit::Record {
-            time,
-            kind: Kind::Call,
-            action: [service, ":", name].concat(),
-            read_only: is_read_only(name),
-            region: self.recording.region_of(service, &caller.region),
-            account,
-            actor,
-            request_id: caller.request_id.clone(),
-            shared_id: None,
-            address: caller.peer.map(|address| address.to_canonical()),
-            user_agent: caller.user_agent.as_deref().map(shortened),
-            tls: caller.tls,
-            host: caller.host.as_deref().map(shortened),
-            parameters: std::mem::take(&mut self.parameters).shown(failure.is_some()),
-            failure,
-            response: members,
-            resources: resource.into_iter().collect(),
-            decision: decision.map(decided),
-            version_id,
-            applied_index: self.applied_index,
-            details: subject.into_iter().collect(),
-            count: 1,
-        }
+        record.account = account.or_else(|| self.recording.account_of_stranger(caller));
+        record.user_agent = caller.user_agent.as_deref().map(shortened);
+        (record.tls, record.host) = (caller.tls, caller.host.as_deref().map(shortened));
+        self.parameters.show(&mut record, failure.is_some());
+        (record.failure, record.response) = (failure, members);
+        record.resources = resource.into_iter().collect();
+        record.decision = decision.map(decided);
+        (record.version_id, record.applied_index) = (version_id, self.applied_index);
+        record.details.extend(self.subject.take().map(|subject| ("subject".to_owned(), Value::Text(subject))));
+        record
     }
 
     /// The records of the secrets of a batch.
@@ -479,7 +478,7 @@ impl<'a> OpenRecord<'a> {
 impl Drop for OpenRecord<'_> {
     fn drop(&mut self) {
         if !self.is_written {
-            drop(self.write(Ending::Abandoned, None));
+            self.write(Ending::Abandoned, None, &mut drop);
         }
     }
 }

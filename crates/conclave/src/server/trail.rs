@@ -6,14 +6,15 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use audit::{Anchor, Head, NodeTrail, Parcel, Trail, TrailOptions};
-use consensus::{Clock, Proposal, Replica, TrailParcel, TrailSource};
+use bytes::Bytes;
+use consensus::{Clock, Proposal, Replica, TrailNote, TrailParcel, TrailSource};
 use futures_util::future::BoxFuture;
 use key_service::Barrier;
 use state::{AnchorTrail, Command, Level, State, TrailAnchor, TrailAnchors};
 use types::{NodeId, Principal, ProposalId, TrailChain, limits};
 
 use super::SystemClock;
-use crate::config::Config;
+use crate::config::{Config, Durable};
 
 /// Folder of the trail in the data directory.
 pub(super) const FOLDER: &str = "audit";
@@ -24,6 +25,8 @@ const ANCHOR_EVERY: Duration = Duration::from_secs(1);
 /// Answers that are taken from one peer before the next one has its turn.
 const ANSWERS_AT_ONCE: usize = 64;
 
+/// Time for some heartbeats, before a node stops.
+const RELEASE_TIME: Duration = Duration::from_millis(500);
 /// Level from which on the trail has the beginnings of requests.
 const BEGINNINGS: Level = Level(2);
 
@@ -46,8 +49,23 @@ pub(super) fn write_beginnings(replica: &Replica, trail: &NodeTrail) {
     trail.write_beginnings(move || changes.current().state.level() >= BEGINNINGS);
 }
 
+/// Settles the notes of a node that stops, while it still hears its peers: heartbeats release its own notes and those
+/// that it holds, and it writes down the rest.
+pub(super) async fn settle_notes(trail: Arc<NodeTrail>, durable: Durable) {
+    if trail.refuse_notes() || durable == Durable::TwoMachines {
+        // The last flush of the node reports a failure.
+        let _flushed = trail.flush().durable().await;
+        tokio::time::sleep(RELEASE_TIME).await;
+    }
+    // A panic there has been reported.
+    let _written = tokio::task::spawn_blocking(move || trail.write_notes()).await;
+}
+
 /// The trail as its peers read it.
-pub(super) struct OfPeers(pub(super) Arc<NodeTrail>);
+pub(super) struct OfPeers {
+    pub(super) trail: Arc<NodeTrail>,
+    pub(super) durable: Durable,
+}
 
 /// The anchors that a state has.
 fn anchors(state: &State) -> Vec<Anchor> {
@@ -61,25 +79,40 @@ fn anchors(state: &State) -> Vec<Anchor> {
 
 impl TrailSource for OfPeers {
     fn is_ready(&self) -> bool {
-        self.0.ready().is_ok()
+        self.trail.ready().is_ok()
     }
 
     fn hasten(&self) {
-        self.0.hasten();
+        if self.durable == Durable::Disk {
+            self.trail.hasten();
+        }
+    }
+
+    fn note(&self) -> Option<TrailNote> {
+        let (sealed, receipt) = (self.durable == Durable::TwoMachines).then(|| self.trail.note())??;
+        Some(TrailNote { sealed, confirm: Box::new(|| receipt.confirm()) })
+    }
+
+    fn empty_note(&self) -> Bytes {
+        if self.durable == Durable::TwoMachines { self.trail.empty_note() } else { Bytes::new() }
+    }
+
+    fn witness(&self, node: NodeId, note: &[u8]) -> bool {
+        self.trail.witness(node, note)
     }
 
     fn forget_above(&self, level: Level) -> BoxFuture<'_, io::Result<()>> {
-        Box::pin(async move { if level < BEGINNINGS { self.0.forget_beginnings().await } else { Ok(()) } })
+        Box::pin(async move { if level < BEGINNINGS { self.trail.forget_beginnings().await } else { Ok(()) } })
     }
 
     fn parcels_after(&self, known: &BTreeMap<NodeId, u64>, packed: bool) -> io::Result<Vec<TrailParcel>> {
-        let parcels = self.0.parcels_after(known, packed).map_err(io::Error::other)?;
+        let parcels = self.trail.parcels_after(known, packed).map_err(io::Error::other)?;
         let parcel = |Parcel { node, first, sealed }| TrailParcel { node, first, sealed };
         Ok(parcels.into_iter().map(parcel).collect())
     }
 
     fn verify(&self, state: &State) -> io::Result<Vec<TrailChain>> {
-        self.0.verify(&anchors(state)).map_err(io::Error::other)
+        self.trail.verify(&anchors(state)).map_err(io::Error::other)
     }
 }
 

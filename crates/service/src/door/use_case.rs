@@ -137,7 +137,7 @@ impl<U: UseCase> Passing for Asked<U> {
     }
 
     fn parse(&mut self, namespace: &Namespace, record: &mut OpenRecord<'_>) -> Result<(), ApiError> {
-        if !record.has_begun {
+        if !record.has_begun() {
             self.show(record);
         }
         let input = self.input.take().ok_or(ErrorCode::InternalService)?;

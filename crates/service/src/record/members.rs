@@ -1,7 +1,7 @@
 //! The members of requests that records show. The crate `api` lists them; all others stay out.
 
 use api::{Input, Message, Slot};
-use audit::Value;
+use audit::{Record, Value};
 use types::limits;
 
 use super::answered::{DATE, dated};
@@ -10,7 +10,7 @@ use super::answered::{DATE, dated};
 pub(super) type Members = Vec<(String, Value)>;
 
 /// The members of a request that a record may show, as the caller sent them.
-#[derive(Clone, Default)]
+#[derive(Default)]
 pub(super) struct Parameters {
     members: Members,
     /// Bytes of all texts, those that were too many too.
@@ -25,19 +25,22 @@ impl Parameters {
         parameters
     }
 
-    /// The members. Of a request that has too many, only that is told: in CloudTrail's words, and sooner if the
-    /// request was refused, since callers may send anything.
-    pub(super) fn shown(self, is_refused: bool) -> Members {
+    /// Moves the members into a record, unless the record has them already. Of a request that has too many, only that
+    /// is told: in CloudTrail's words, and sooner if the request was refused, since callers may send anything.
+    pub(super) fn show(&mut self, record: &mut Record, is_refused: bool) {
         let most = if is_refused { limits::REFUSED_PARAMETERS_BYTES } else { limits::PARAMETERS_BYTES };
         if self.bytes <= most {
-            return self.members;
+            if !self.members.is_empty() {
+                record.parameters = std::mem::take(&mut self.members);
+            }
+            return;
         }
         let size = i64::try_from(self.bytes).unwrap_or(i64::MAX);
-        vec![
+        record.parameters = vec![
             ("omitted".to_owned(), Value::Flag(true)),
             ("originalSize".to_owned(), Value::Whole(size)),
             ("reason".to_owned(), Value::Text("requestParameters too large".to_owned())),
-        ]
+        ];
     }
 
     fn members(&mut self, message: &Message, input: &mut dyn Input) -> Members {
@@ -98,7 +101,15 @@ mod tests {
     use crate::api::{PutSecretValueInput, TagInput, TagResourceInput};
 
     fn shown<I: RequestInput>(mut input: I, is_refused: bool) -> Members {
-        Parameters::of(OPERATIONS[I::OPERATION].request, &mut input).shown(is_refused)
+        in_record(Parameters::of(OPERATIONS[I::OPERATION].request, &mut input), is_refused)
+    }
+
+    /// The members in the record of a request's end, which was that of its beginning before.
+    fn in_record(mut parameters: Parameters, is_refused: bool) -> Members {
+        let mut record = Record::new(types::Timestamp::ZERO, audit::Kind::Call, String::new());
+        parameters.show(&mut record, true);
+        parameters.show(&mut record, is_refused);
+        record.parameters
     }
 
     fn text(text: &str) -> Value {
@@ -184,7 +195,7 @@ mod tests {
         for operation in OPERATIONS {
             let mut request = crate::Request::of(operation);
             fill(operation.request, request.input(), &mut canaries);
-            let shown = Parameters::of(operation.request, request.input()).shown(false);
+            let shown = in_record(Parameters::of(operation.request, request.input()), false);
             let shown = format!("{shown:?}");
             let bytes = format!("{:?}", CANARY.as_bytes());
             assert!(!shown.contains(CANARY) && !shown.contains(&bytes), "{}: {shown}", operation.name);

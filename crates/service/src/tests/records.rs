@@ -103,7 +103,7 @@ impl Trail for CutOff {
         self.0.has_beginnings()
     }
 
-    fn begin(&self, beginning: Record) -> Option<Ticket> {
+    fn begin(&self, beginning: &Record) -> Option<Ticket> {
         self.0.begin(beginning)
     }
 

@@ -51,6 +51,9 @@ pub(crate) struct Args {
     /// Compares with another build of Conclave, whose binary this is, and not with etcd.
     #[arg(long, value_name = "BINARY", conflicts_with_all = ["without_etcd", "etcd"])]
     against: Option<PathBuf>,
+    /// Has reads wait for a second machine, and not for the disk of the audit trail.
+    #[arg(long)]
+    two_machines: bool,
     /// Counts the sync calls of the servers in one more run of puts, under strace.
     #[arg(long)]
     strace: bool,
@@ -116,6 +119,7 @@ pub(crate) struct Plan {
     pub(crate) http_clients: BTreeSet<usize>,
     pub(crate) etcd: Option<PathBuf>,
     pub(crate) against: Option<PathBuf>,
+    pub(crate) two_machines: bool,
     pub(crate) strace: bool,
     pub(crate) output: Output,
 }
@@ -141,6 +145,7 @@ impl Args {
             http_clients: http_clients.into_iter().collect(),
             etcd: self.etcd.program().filter(|_| self.against.is_none()).map(Path::to_owned),
             against: self.against,
+            two_machines: self.two_machines,
             strace: self.strace,
             output: self.output,
         };

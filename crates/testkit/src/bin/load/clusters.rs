@@ -27,18 +27,19 @@ pub(crate) struct Memory {
 
 /// The log of a node that has its machine for itself. `conclave dev` gives its nodes short segments.
 const INSTALLED: [(&str, &str); 1] = [("CONCLAVE_STORAGE_LOG_SEGMENT_BYTES", "67108864")];
+const TWO_MACHINES: [(&str, &str); 1] = [("CONCLAVE_AUDIT_DURABLE", "two-machines")];
 /// Secrets that the region may have.
 const SECRETS_PER_REGION: u64 = 10_000_000;
 
 impl Clusters {
     /// Starts both, empty.
     pub(crate) async fn start(plan: &Plan) -> Result<Self> {
-        Self::of_three(plan.etcd.as_deref()).await
+        Self::of_three(plan.etcd.as_deref(), if plan.two_machines { &TWO_MACHINES } else { &[] }).await
     }
 
-    /// Starts Conclave, and etcd if there is its program, empty.
-    pub(crate) async fn of_three(etcd: Option<&Path>) -> Result<Self> {
-        let conclave = Cluster::start_with(NODES, &INSTALLED)?;
+    /// Starts Conclave with further settings, and etcd if there is its program, empty.
+    pub(crate) async fn of_three(etcd: Option<&Path>, settings: &[(&str, &str)]) -> Result<Self> {
+        let conclave = Self::with(settings)?.conclave;
         // The largest sizes are beyond what a region may have otherwise.
         conclave.client()?.set_quota("secrets-per-region", SECRETS_PER_REGION).await?;
         let etcd = match etcd {

@@ -123,7 +123,7 @@ pub(crate) async fn run(args: &ScaleArgs) -> Result<Vec<Size>> {
 
 async fn measure(args: &ScaleArgs, secrets: usize) -> Result<Size> {
     progress(format_args!("{secrets} secrets: starting the clusters"))?;
-    let mut clusters = Clusters::of_three(args.etcd()).await?;
+    let mut clusters = Clusters::of_three(args.etcd(), &[]).await?;
     let empty = clusters.memory()?;
     let value: Arc<str> = "v".repeat(args.value_bytes).into();
     let load = Load { secrets, value, run: Duration::from_secs(args.seconds) };

@@ -36,7 +36,7 @@ pub(crate) struct SessionArgs {
 
 pub(crate) async fn run(args: &SessionArgs) -> Result<()> {
     progress("starting the cluster")?;
-    let clusters = Clusters::of_three(None).await?;
+    let clusters = Clusters::of_three(None, &[]).await?;
     let (clients, secrets) = (usize::from(args.clients), args.secrets as usize);
     let value: Arc<str> = "v".repeat(VALUE_BYTES).into();
     let pids = || clusters.conclave_pids();

@@ -1,6 +1,4 @@
-//! Records to messages and back.
-//!
-//! A message takes the texts of its record without copying them: the path of a request goes through here.
+//! Messages to records.
 
 use std::net::IpAddr;
 
@@ -20,117 +18,9 @@ pub(crate) struct Malformed(&'static str);
 
 type Members = Vec<(String, Value)>;
 
-pub(crate) fn message_of(record: Record) -> pb::Record {
-    let (request_uuid, request_id) = packed(record.request_id);
-    let (version_uuid, version_id) = record.version_id.map(packed).unzip();
-    let version_uuid = version_uuid.unwrap_or_default();
-    pb::Record {
-        time_ms: record.time.as_millis(),
-        kind: match record.kind {
-            Kind::Call => pb::Kind::Call,
-            Kind::Service => pb::Kind::Service,
-        }
-        .into(),
-        action: record.action,
-        read_only: record.read_only,
-        region: record.region,
-        account: record.account.map(AccountId::number),
-        actor: Some(actor_to(record.actor)),
-        request_uuid,
-        request_id,
-        shared_id: record.shared_id,
-        address: record.address.map(|address| match address {
-            IpAddr::V4(address) => address.octets().to_vec(),
-            IpAddr::V6(address) => address.octets().to_vec(),
-        }),
-        user_agent: record.user_agent,
-        failure: record.failure.map(|Failure { code, message }| pb::Failure { code, message }),
-        parameters: members_to(record.parameters),
-        response: members_to(record.response),
-        resources: record.resources.into_iter().map(resource_to).collect(),
-        decision: record.decision.map(|Decided { is_allowed, layer, policy, statement }| pb::Decided {
-            is_allowed,
-            layer,
-            policy,
-            statement,
-        }),
-        version_id: version_id.filter(|_| version_uuid.is_empty()),
-        version_uuid,
-        applied_index: record.applied_index,
-        details: members_to(record.details),
-        count: if record.count == 1 { 0 } else { record.count },
-        tls_version: record.tls.map_or(0, |tls| tls.version.into()),
-        tls_cipher_suite: record.tls.map_or(0, |tls| tls.cipher_suite.into()),
-        host: record.host,
-    }
-}
-
-/// The id as 16 bytes if they say all of it, and otherwise as it is.
-pub(crate) fn packed(id: String) -> (Vec<u8>, String) {
-    let mut text = Uuid::encode_buffer();
-    match Uuid::try_parse(&id) {
-        Ok(uuid) if *uuid.hyphenated().encode_lower(&mut text) == *id => (uuid.as_bytes().to_vec(), String::new()),
-        _ => (Vec::new(), id),
-    }
-}
-
-/// The id of which [`packed`] has made these two.
+/// The id that a message has either as 16 bytes or as a text.
 pub(crate) fn unpacked(uuid: &[u8], id: String) -> String {
     Uuid::from_slice(uuid).map_or(id, |uuid| uuid.to_string())
-}
-
-fn actor_to(actor: Actor) -> pb::Actor {
-    pb::Actor {
-        kind: match actor.kind {
-            ActorKind::Root => pb::ActorKind::Root,
-            ActorKind::User => pb::ActorKind::User,
-            ActorKind::AssumedRole => pb::ActorKind::AssumedRole,
-            ActorKind::WebIdentity => pb::ActorKind::WebIdentity,
-            ActorKind::OtherAccount => pb::ActorKind::OtherAccount,
-            ActorKind::Service => pb::ActorKind::Service,
-            ActorKind::Unknown => pb::ActorKind::Unknown,
-        }
-        .into(),
-        account: actor.account.map(AccountId::number),
-        id: actor.id,
-        arn: actor.arn,
-        name: actor.name,
-        access_key: actor.access_key,
-        certificate: actor.certificate,
-        session: actor.session.map(session_to),
-    }
-}
-
-fn session_to(session: Session) -> pb::Session {
-    let issuer =
-        |SessionIssuer { id, arn, account, name }| pb::SessionIssuer { id, arn, account: account.number(), name };
-    let federation = |Federation { provider, subject, audience }| pb::Federation { provider, subject, audience };
-    pb::Session {
-        began_ms: session.began.as_millis(),
-        has_mfa: session.has_mfa,
-        issuer: session.issuer.map(issuer),
-        source_identity: session.source_identity,
-        federation: session.federation.map(federation),
-    }
-}
-
-fn resource_to(Resource { kind, arn, name, account }: Resource) -> pb::Resource {
-    pb::Resource { kind, arn, name, account: account.map(AccountId::number) }
-}
-
-fn members_to(members: Members) -> Vec<pb::Member> {
-    members.into_iter().map(|(name, value)| pb::Member { name, value: Some(value_to(value)) }).collect()
-}
-
-fn value_to(value: Value) -> pb::Value {
-    let kind = match value {
-        Value::Text(text) => ValueKind::Text(text),
-        Value::Whole(whole) => ValueKind::Whole(whole),
-        Value::Flag(flag) => ValueKind::Flag(flag),
-        Value::List(values) => ValueKind::List(pb::List { values: values.into_iter().map(value_to).collect() }),
-        Value::Map(members) => ValueKind::Map(pb::Map { members: members_to(members) }),
-    };
-    pb::Value { kind: Some(kind) }
 }
 
 pub(crate) fn record_of(message: pb::Record) -> Result<Record, Malformed> {
@@ -251,31 +141,12 @@ mod tests {
     use prost::Message;
 
     use super::*;
-    use crate::examples::{full, read};
-
-    #[test]
-    fn records_survive_their_messages() {
-        for record in [read(7), full()] {
-            let bytes = message_of(record.clone()).encode_to_vec();
-            assert_eq!(record_of(pb::Record::decode(&*bytes).unwrap()), Ok(record));
-        }
-    }
-
-    #[test]
-    fn only_ids_that_sixteen_bytes_can_say_are_packed() {
-        let id = "0b5c1a7e-9d4f-4b7a-8f6e-3c2d1e0f9a8b";
-        assert_eq!(packed(id.to_owned()).0.len(), 16);
-        for other in
-            [id.to_uppercase(), id.replace('-', ""), format!("{{{id}}}"), "Rotation-1".to_owned(), String::new()]
-        {
-            assert_eq!(packed(other.clone()), (Vec::new(), other));
-        }
-    }
+    use crate::examples::{encoded, full};
 
     #[test]
     fn messages_that_are_no_records_are_refused() {
         let wrong = |change: fn(&mut pb::Record)| {
-            let mut message = message_of(full());
+            let mut message = pb::Record::decode(&*encoded(&full())).unwrap();
             change(&mut message);
             record_of(message).unwrap_err()
         };

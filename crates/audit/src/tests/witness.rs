@@ -1,0 +1,147 @@
+//! Beginnings that another member holds.
+
+use std::task::{Context, Waker};
+
+use super::*;
+use crate::commit::REQUEST_TIME;
+
+/// Time after which a note is left over, and its requests may still end.
+const SOON: Duration = Duration::from_secs(2);
+
+/// A node and its witness.
+struct Pair {
+    homes: [Home; 2],
+    node: NodeTrail,
+    witness: NodeTrail,
+}
+
+impl Pair {
+    fn new() -> Self {
+        let home = Home::new();
+        let peer = home.of_peer();
+        let (node, witness) = (home.open(), peer.open());
+        node.write_beginnings(|| true);
+        witness.write_beginnings(|| true);
+        Self { homes: [home, peer], node, witness }
+    }
+
+    /// Begins requests. Nothing takes them to the disk, since the node has no other work.
+    fn begin(&self, times: impl IntoIterator<Item = u64>) -> Vec<Ticket> {
+        times.into_iter().map(|time| self.node.begin(&read(time)).unwrap()).collect()
+    }
+
+    fn send_note(&self) -> bytes::Bytes {
+        let (note, receipt) = self.node.note().unwrap();
+        assert!(self.witness.witness(self.node.node(), &note));
+        receipt.confirm();
+        note
+    }
+
+    /// The requests that the witness would record in the end.
+    fn witnessed(&self) -> Vec<Record> {
+        self.witness.look_at_notes_after(REQUEST_TIME);
+        self.witness.take_unfinished()
+    }
+}
+
+#[tokio::test]
+async fn only_a_request_that_a_witness_holds_is_answered_without_the_disk() {
+    let pair = Pair::new();
+    let held = pair.begin(1..=2);
+    let note = pair.send_note();
+    assert!(memchr::memmem::find(&note, b"prod/db").is_none(), "a note is sealed");
+    let unconfirmed = pair.begin(3..=3);
+    drop(pair.node.note());
+    for ticket in held {
+        assert!(Box::pin(ticket.durable()).as_mut().poll(&mut Context::from_waker(Waker::noop())).is_ready());
+    }
+    assert_eq!(pair.node.batches(), 0);
+    for ticket in unconfirmed {
+        ticket.durable().await.unwrap();
+    }
+    assert_eq!(pair.node.batches(), 1);
+}
+
+#[tokio::test]
+async fn a_change_waits_for_the_disk_although_a_witness_holds_it() {
+    let pair = Pair::new();
+    let change = pair.begin(1..=1).remove(0);
+    pair.send_note();
+    change.without_witness().durable().await.unwrap();
+    assert_eq!(pair.node.batches(), 1);
+}
+
+#[tokio::test]
+async fn a_witness_that_stops_takes_no_more_notes_and_writes_those_that_it_holds() {
+    let pair = Pair::new();
+    pair.begin(1..=1);
+    let note = pair.send_note();
+    assert!(pair.witness.refuse_notes());
+    assert!(!pair.witness.witness(pair.node.node(), &note));
+    pair.witness.write_notes();
+    drop(pair.witness);
+    assert_eq!(pair.homes[1].open().take_unfinished(), [read(1)]);
+}
+
+#[tokio::test]
+async fn a_witness_records_the_requests_of_a_node_that_has_stopped() {
+    let pair = Pair::new();
+    pair.begin(1..=2);
+    pair.send_note();
+    pair.begin(3..=3);
+    pair.send_note();
+    pair.witness.look_at_notes_after(SOON);
+    assert_eq!(pair.witness.take_unfinished(), [], "they may still end");
+    assert_eq!(pair.witnessed(), [read(1), read(2), read(3)]);
+    assert_eq!(pair.witnessed(), []);
+}
+
+#[tokio::test]
+async fn a_witness_forgets_what_the_disk_of_the_node_has_and_not_what_an_earlier_start_has_lost() {
+    let mut pair = Pair::new();
+    pair.begin(1..=1);
+    pair.send_note();
+    // The same node, with nothing of its first start.
+    let home = Home { cluster: Arc::clone(&pair.homes[0].cluster), ..Home::new() };
+    pair.node = home.open();
+    pair.node.write_beginnings(|| true);
+    pair.begin(2..=2);
+    pair.send_note();
+    // The second batch goes to the log after the end of the first one is known.
+    pair.node.flush().durable().await.unwrap();
+    add(&pair.node, [read(9)]).await;
+    pair.witness.witness(pair.node.node(), &pair.node.empty_note());
+    assert_eq!(pair.witnessed(), [read(1)]);
+}
+
+#[tokio::test]
+async fn a_witness_records_no_request_whose_end_it_has_copied_and_keeps_the_others_over_its_own_stop() {
+    let pair = Pair::new();
+    pair.begin(1..=4);
+    pair.node.withdraw(&read(4).request_id);
+    pair.send_note();
+    for time in 1..=2 {
+        end(&pair.node, &read(time)).durable().await.unwrap();
+        copy(&pair.node, &pair.witness).await;
+        pair.witness.look_at_notes_after(SOON);
+    }
+    drop(pair.witness);
+    assert_eq!(pair.homes[1].open().take_unfinished(), [read(3)]);
+}
+
+#[tokio::test]
+async fn a_witness_refuses_what_it_cannot_hold() {
+    let pair = Pair::new();
+    pair.begin(1..=500);
+    let (note, _) = pair.node.note().unwrap();
+    let node = pair.node.node();
+    assert!(!pair.witness.witness(node, &note[..23]), "this is no note");
+    assert!(!Home::new().open().witness(node, &note), "the cluster has no beginnings yet");
+    let mut of_later_term = note.to_vec();
+    of_later_term[25] += 1;
+    assert!(!pair.witness.witness(node, &of_later_term), "the witness could not open it");
+    let held = (0..1_000).take_while(|_| pair.witness.witness(node, &note)).count();
+    assert!((15 << 20..17 << 20).contains(&(held * note.len())), "{held} notes of {} bytes", note.len());
+    pair.begin(501..=5_000);
+    assert!(pair.node.note().is_none(), "so many beginnings wait for the disk");
+}
