@@ -11,6 +11,7 @@
 
 mod bootstrap;
 mod certificates;
+mod client_port;
 mod console_port;
 mod custody;
 mod damage;
@@ -47,15 +48,11 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::Context;
 use axum::Router;
-use axum::extract::Request;
-use axum::middleware::from_fn_with_state;
-use axum::routing::get;
 use cli::ServerArgs;
 use cli::VERSION;
 use cli::files;
 use cli::output::Output;
 use consensus::{KnownPeers, Member, Patience, PeerTrust, Replica, ReplicaConfig};
-use http::header::{AUTHORIZATION, CONTENT_TYPE};
 use key_service::Barrier;
 use net::exchange::ServingExchange;
 use net::tls::{PeerDialer, ServerTls};
@@ -65,22 +62,19 @@ use state::Levels;
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::Mutex;
 use tokio_util::sync::CancellationToken;
-use tower::ServiceExt;
 use tracing::{Metadata, Subscriber};
 use tracing_subscriber::filter::dynamic_filter_fn;
 use tracing_subscriber::layer::Context as LogContext;
 use tracing_subscriber::prelude::*;
 use tracing_subscriber::{EnvFilter, Layer};
-use types::{ApiError, ErrorCode, Timestamp};
+use types::Timestamp;
 
 use crate::config::{Config, LogFormat};
 use crate::harden;
 
 use self::console_port::ConsolePort;
 use self::custody::Custody;
-use self::expelled::refused;
 use self::metrics::{Counts, Metrics, OwnPort, Sources};
-use self::probes::Pace;
 use self::renewal::Keeper;
 use self::shutdown::Signals;
 use self::term_count::TermCount;
@@ -105,8 +99,6 @@ static RAFT_IS_STOPPED: AtomicBool = AtomicBool::new(false);
 const CLIENT_PORT: &str = "the client port";
 const PEER_PORT: &str = "the peer port";
 const METRICS_PORT: &str = "the port for metrics";
-/// Path of the service that seals and unseals nodes.
-const SEAL_SERVICE: &str = "/conclave.cluster.v1.Seal/";
 
 /// The clock of the machine.
 pub(crate) struct SystemClock;
@@ -395,7 +387,7 @@ async fn serve(config: Arc<Config>, args: &ServerArgs) -> anyhow::Result<End> {
     let clients = net::serve_until_retired(
         client_port.into_listener().context(CLIENT_PORT)?,
         &tls.client,
-        client_app(&service, &stopping, &metrics, &unjoined),
+        client_port::app(&service, &stopping, &metrics, &unjoined),
         client_limits(),
         stop_clients.clone(),
         retired,
@@ -551,53 +543,6 @@ async fn stop_serving(stop: &CancellationToken, listener: ServeHandle) {
     if let Err(error) = listener.stopped().await {
         tracing::warn!(%error, "a listener did not stop cleanly");
     }
-}
-
-/// Everything that the client port answers.
-fn client_app(
-    service: &Service,
-    stopping: &CancellationToken,
-    metrics: &Arc<Metrics>,
-    unjoined: &Arc<Unjoined>,
-) -> Router {
-    // The state, which is none, spares each request the making of the layers.
-    let grpc: Router = grpc::router(service.clone()).with_state(());
-    let signed: Router = aws::take_signatures(grpc.clone(), service.clone()).with_state(());
-    let aws: Router = aws::router(service.clone()).with_state(());
-    let (replica, unjoined) = (service.replica().clone(), unjoined.clone());
-    let not_in_a_cluster = from_fn_with_state(unjoined.clone(), unjoined::is_not_ready);
-    let is_ready = {
-        let (service, stopping, unjoined) = (service.clone(), stopping.clone(), unjoined.clone());
-        move || unjoined.advice().is_none() && health::why_not_ready(&service, &stopping).is_none()
-    };
-    Router::new()
-        .route("/healthz", get(health::live).with_state(service.replica().clone()))
-        .route("/metrics", get(metrics::of_node).with_state(metrics.clone()))
-        .route("/readyz", get(health::ready).with_state((service.clone(), stopping.clone())).layer(not_in_a_cluster))
-        .merge(grpc_health::routes(is_ready, stopping))
-        .layer(from_fn_with_state(Arc::<Pace>::default(), probes::in_turn))
-        .fallback(move |request: Request| {
-            let is_grpc = is_grpc(&request);
-            // The seal is the node's own affair.
-            let advice = unjoined.advice().filter(|_| !request.uri().path().starts_with(SEAL_SERVICE));
-            let refusal = replica.expelled().map(|why| why.to_string()).or(advice);
-            let front = match is_grpc {
-                true if request.headers().contains_key(AUTHORIZATION) => signed.clone(),
-                true => grpc.clone(),
-                false => aws.clone(),
-            };
-            async move {
-                match refusal {
-                    Some(why) => Ok(refused(&ApiError::new(ErrorCode::ServiceUnavailable, why), is_grpc)),
-                    None => front.oneshot(request).await,
-                }
-            }
-        })
-}
-
-fn is_grpc(request: &Request) -> bool {
-    let content_type = request.headers().get(CONTENT_TYPE);
-    content_type.is_some_and(|value| value.as_bytes().starts_with(b"application/grpc"))
 }
 
 /// Makes the data directory one for a new node.
