@@ -126,7 +126,7 @@ impl<'a> WayBack<'a> {
             RecordKind::Version => Box::new(self.secrets().flat_map(|secret| {
                 secret.versions.iter().map(move |entry| Record::version(secret.uid, &entry.version))
             })),
-            RecordKind::Replica | RecordKind::RotationJob => {
+            RecordKind::Replica | RecordKind::RotationJob | RecordKind::PastRotations => {
                 Box::new(self.earlier.records_of(kind).filter(move |(_, record)| self.has(record)))
             }
             RecordKind::ResourcePolicy => Box::new(self.policies.iter().map(move |(secret, policy)| {
@@ -136,7 +136,47 @@ impl<'a> WayBack<'a> {
             RecordKind::Proposal | RecordKind::NodeBoot | RecordKind::History | RecordKind::GoneSecret => {
                 Box::new(iter::empty())
             }
-            _ => self.newest.records_of(kind),
+            // Each kind is named, so that a new one cannot come from the wrong state unnoticed.
+            RecordKind::Cluster
+            | RecordKind::AccessKey
+            | RecordKind::Binding
+            | RecordKind::EncryptionKey
+            | RecordKind::Alias
+            | RecordKind::Grant
+            | RecordKind::DestroyedKey
+            | RecordKind::Rewrap
+            | RecordKind::Keyring
+            | RecordKind::User
+            | RecordKind::Group
+            | RecordKind::Role
+            | RecordKind::ManagedPolicy
+            | RecordKind::LastUse
+            | RecordKind::Quotas
+            | RecordKind::MfaDevice
+            | RecordKind::OidcProvider
+            | RecordKind::Account
+            | RecordKind::Rotator
+            | RecordKind::TrailAnchors
+            | RecordKind::Upgrade
+            | RecordKind::Authority
+            | RecordKind::NodeCertificates
+            | RecordKind::ClientAuthorities
+            | RecordKind::Founding
+            | RecordKind::BackupSchedule
+            | RecordKind::BackupProgress
+            | RecordKind::Alarm
+            | RecordKind::AlarmEvent
+            | RecordKind::Topic
+            | RecordKind::Notice
+            | RecordKind::MetricFilter
+            | RecordKind::Series
+            | RecordKind::Points
+            | RecordKind::Meter
+            | RecordKind::Usage
+            | RecordKind::Stretch
+            | RecordKind::Trial
+            | RecordKind::LoginProfile
+            | RecordKind::EndedSession => self.newest.records_of(kind),
         }
     }
 
@@ -184,6 +224,7 @@ impl<'a> WayBack<'a> {
         let secret = match record {
             Record::Replica(replica) => replica.primary,
             Record::RotationJob(job) => job.secret,
+            Record::PastRotations(past) => past.secret,
             _ => return false,
         };
         self.earlier.secrets.get(&secret).is_some_and(|secret| self.is_kept(secret))

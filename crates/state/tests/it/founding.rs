@@ -197,6 +197,39 @@ fn what_has_ended_stays_ended_when_the_secrets_go_back() {
     assert_eq!((rewrap(&node.state).material, rewrap(&node.state).finished), (2, None));
 }
 
+/// Begins a rotation of a secret, which fails.
+fn fail_to_rotate(node: &mut Node, secret: &str, version: &str) {
+    let (target, token) = (node.secret(secret).arn.clone(), token(version));
+    let (function, immediately) = (Some(FUNCTION.into()), false);
+    let rules = Some(RotationRules { schedule: RotationSchedule::AfterDays(30), duration: None });
+    let rotation = RotateSecret { target: target.clone(), token: token.clone(), function, rules, immediately };
+    node.run(Command::RotateSecret(rotation)).unwrap();
+    let change = RotationChange::Failed { step: RotationStep::TestSecret, reason: "no answer".into(), retry_at: None };
+    node.run(Command::ChangeRotation(ChangeRotation { target, token, change })).unwrap();
+    node.pass(1_000);
+}
+
+#[test]
+fn past_rotations_go_back_with_their_secrets() {
+    let mut node = Node::at_newest_level();
+    for secret in ["kept", "deleted"] {
+        node.create(secret, "1", Some("old")).unwrap();
+        fail_to_rotate(&mut node, secret, "2");
+        fail_to_rotate(&mut node, secret, "3");
+    }
+    let (saved, deleted) = (node.state.clone(), node.secret("deleted").uid);
+    fail_to_rotate(&mut node, "kept", "4");
+    node.delete("deleted", DeleteMode::Force).unwrap();
+    node.create("later", "1", Some("new")).unwrap();
+    fail_to_rotate(&mut node, "later", "2");
+    fail_to_rotate(&mut node, "later", "3");
+
+    let secrets = [node.secret("kept").uid, deleted, node.secret("later").uid];
+    let counts = |state: &State| secrets.map(|secret| state.past_rotations(secret).len());
+    assert_eq!(counts(&node.state), [2, 0, 1]);
+    assert_eq!(counts(&node.state.with_secrets_of(&saved).unwrap()), [1, 1, 0]);
+}
+
 #[test]
 fn a_state_descends_from_its_own_life_and_from_the_saved_part_of_the_one_before() {
     let state = Node::new().state;
