@@ -12,16 +12,15 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
-use axum::Router;
 use axum::body::{Body, HttpBody};
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::response::Response;
 use bytes::Bytes;
 use http::header::{HOST, USER_AGENT};
 use http::request::Parts;
 use http::uri::Authority;
 use http::{HeaderMap, StatusCode};
-use net::ConnectionInfo;
+use net::{ConnectionInfo, Handler};
 use service::{Answer, Caller, Credential, Held, Service, TurnedAway, UseCases, new_request_id};
 use types::consistency::CONSISTENCY_HEADER;
 use types::{ApiError, ErrorCode, Region, TlsDetails, limits};
@@ -41,26 +40,25 @@ pub(crate) const GLOBAL_REGION: &str = "us-east-1";
 const QUERY_MODE: &str = "x-amzn-query-mode";
 
 /// The AWS front over `service`. It answers on every path and to every method, in AWS JSON where no form was sent.
-pub fn router(service: Service) -> Router {
-    routes(service)
+pub fn handler(service: Service) -> Handler {
+    handler_of(service)
 }
 
-fn routes<A: UseCases>(api: A) -> Router {
+fn handler_of<A: UseCases>(api: A) -> Handler {
     let mut global_regions = api.regions().to_vec();
     global_regions.extend(Region::parse(GLOBAL_REGION).ok().filter(|region| !global_regions.contains(region)));
-    let front = Front { api, keys: Arc::new(SigningKeys::new()), global_regions: global_regions.into() };
-    Router::new().fallback(handle::<A>).with_state(front)
+    let front = Arc::new(Front { api, keys: Arc::new(SigningKeys::new()), global_regions });
+    Handler::new(move |request| Box::pin(handle(front.clone(), request)))
 }
 
-#[derive(Clone)]
-pub(crate) struct Front<A> {
+struct Front<A> {
     api: A,
     keys: Arc<SigningKeys>,
     /// Regions that requests to services without one may be signed for.
-    global_regions: Arc<[Region]>,
+    global_regions: Vec<Region>,
 }
 
-async fn handle<A: UseCases>(State(front): State<Front<A>>, request: Request) -> Response {
+async fn handle<A: UseCases>(front: Arc<Front<A>>, request: Request) -> Response {
     let mut hyphenated = Uuid::encode_buffer();
     let request_id = &*Uuid::from_bytes(new_request_id()).hyphenated().encode_lower(&mut hyphenated);
     let asked = Asked::of(&request);

@@ -21,5 +21,5 @@ mod respond;
 mod signed_calls;
 mod sigv4;
 
-pub use front::router;
+pub use front::handler;
 pub use signed_calls::take_signatures;

@@ -7,15 +7,13 @@
 
 use std::sync::Arc;
 
-use axum::Router;
 use axum::body::{Body, HttpBody};
-use axum::extract::{Request, State};
-use axum::middleware::{Next, from_fn_with_state};
+use axum::extract::Request;
 use axum::response::Response;
 use bytes::Bytes;
 use http::header::AUTHORIZATION;
 use http::request::Parts;
-use net::ConnectionInfo;
+use net::{ConnectionInfo, Handler};
 use service::{CallSignature, Service, SignatureCheck, UseCases};
 use types::{ApiError, Region};
 use zeroize::Zeroizing;
@@ -28,41 +26,48 @@ use crate::sigv4::{Expected, Received, SignedRequest, SigningKeys};
 const SIGNING_NAME: &str = "conclave";
 
 /// Lets the gRPC front take calls with a signature in the place of a client certificate.
-pub fn take_signatures(grpc: Router, service: Service) -> Router {
+pub fn take_signatures(grpc: Handler, service: Service) -> Handler {
     wrap(grpc, service)
 }
 
-pub(crate) fn wrap<A: UseCases>(grpc: Router, api: A) -> Router {
+pub(crate) fn wrap<A: UseCases>(grpc: Handler, api: A) -> Handler {
     // The region of a call is in its metadata.
     let regions = Region::parse(GLOBAL_REGION).into_iter().collect();
-    grpc.layer(from_fn_with_state(Signatures { api, keys: Arc::new(SigningKeys::new()), regions }, check::<A>))
+    let signatures = Arc::new(Signatures { grpc, api, keys: Arc::new(SigningKeys::new()), regions });
+    Handler::new(move |request| match is_signed(&request) {
+        true => Box::pin(signatures.clone().pass_on(request)),
+        false => signatures.grpc.answer(request),
+    })
 }
 
-#[derive(Clone)]
 struct Signatures<A> {
+    grpc: Handler,
     api: A,
     keys: Arc<SigningKeys>,
     /// The one region that calls are signed for.
-    regions: Arc<[Region]>,
+    regions: Vec<Region>,
 }
 
-async fn check<A: UseCases>(State(signatures): State<Signatures<A>>, request: Request, next: Next) -> Response {
-    let connection = request.extensions().get::<ConnectionInfo>();
-    // A client with a certificate may send this header for a proxy on the way.
-    let is_certified = connection.is_some_and(|connection| connection.client_identity.is_some());
-    if is_certified || !request.headers().contains_key(AUTHORIZATION) {
-        return next.run(request).await;
-    }
-    let (mut head, body) = request.into_parts();
-    let (signature, body) = match signatures.read(&head, body).await {
-        Ok((signed, body)) => (Ok(Arc::new(signed) as Arc<dyn SignatureCheck>), Body::from(Bytes::from_owner(body))),
-        Err(error) => (Err(error), Body::empty()),
-    };
-    head.extensions.insert(CallSignature(signature));
-    next.run(Request::from_parts(head, body)).await
+/// Returns whether a call has a signature that counts. A client with a certificate may send one for a proxy on the way.
+fn is_signed(request: &Request) -> bool {
+    let is_certified = |connection: &ConnectionInfo| connection.client_identity.is_some();
+    request.headers().contains_key(AUTHORIZATION) && !request.extensions().get().is_some_and(is_certified)
 }
 
 impl<A: UseCases> Signatures<A> {
+    /// Gives a call to the gRPC front, with its signature or the fault of it.
+    async fn pass_on(self: Arc<Self>, request: Request) -> Response {
+        let (mut head, body) = request.into_parts();
+        let (signature, body) = match self.read(&head, body).await {
+            Ok((signed, body)) => {
+                (Ok(Arc::new(signed) as Arc<dyn SignatureCheck>), Body::from(Bytes::from_owner(body)))
+            }
+            Err(error) => (Err(error), Body::empty()),
+        };
+        head.extensions.insert(CallSignature(signature));
+        self.grpc.answer(Request::from_parts(head, body)).await
+    }
+
     /// Reads the body, and all of the signature that needs no secret. The gRPC front counts the bytes of the body anew.
     async fn read(&self, head: &Parts, body: Body) -> Result<(SignedRequest, Zeroizing<Vec<u8>>), ApiError> {
         let held = self.api.intake().begin(body.size_hint().lower())?;

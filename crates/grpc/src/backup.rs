@@ -37,9 +37,9 @@ impl BackedUp for Service {
 type Messages = BoxStream<'static, Result<pb::CreateBackupResponse, Status>>;
 
 /// Answers a call of the method.
-pub(crate) async fn handle<U: BackedUp>(use_cases: U, request: HttpRequest<Body>) -> HttpResponse<AnswerBody> {
+pub(crate) async fn handle<U: BackedUp>(use_cases: &U, request: HttpRequest<Body>) -> HttpResponse<AnswerBody> {
     let mut grpc = Grpc::new(OfBackup);
-    grpc.server_streaming(service_fn(|request| answer(&use_cases, request)), request).await
+    grpc.server_streaming(service_fn(|request| answer(use_cases, request)), request).await
 }
 
 async fn answer<U: BackedUp>(

@@ -20,7 +20,7 @@ pub(crate) struct RequestId(Arc<str>);
 
 impl RequestId {
     pub(crate) fn new() -> Self {
-        Self(Uuid::from_bytes(new_request_id()).to_string().into())
+        Self(Arc::from(&*Uuid::from_bytes(new_request_id()).hyphenated().encode_lower(&mut Uuid::encode_buffer())))
     }
 
     pub(crate) fn as_str(&self) -> &str {

@@ -20,12 +20,12 @@ use crate::encode::{AnswerEncoder, Answered};
 use crate::names;
 
 /// Answers a call of any operation. Other paths have no method.
-pub(crate) async fn handle<U: UseCases>(use_cases: U, request: HttpRequest<Body>) -> HttpResponse<AnswerBody> {
+pub(crate) async fn handle<U: UseCases>(use_cases: &U, request: HttpRequest<Body>) -> HttpResponse<AnswerBody> {
     let Some(operation) = Operation::of_path(request.uri().path()) else {
         return Status::unimplemented("").into_http();
     };
     let mut grpc = Grpc::new(OfOperation(operation)).max_decoding_message_size(limits::REQUEST_BODY_BYTES);
-    grpc.unary(service_fn(|request| answer(&use_cases, operation, request)), request).await
+    grpc.unary(service_fn(|request| answer(use_cases, operation, request)), request).await
 }
 
 async fn answer<U: UseCases>(

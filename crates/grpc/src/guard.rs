@@ -6,8 +6,7 @@ use std::net::IpAddr;
 
 use api::Operation;
 use axum::body::{Body, HttpBody};
-use axum::extract::{Request, State};
-use axum::middleware::Next;
+use axum::extract::Request;
 use axum::response::Response;
 use http::header::USER_AGENT;
 use http::{HeaderName, HeaderValue, Uri};
@@ -35,42 +34,61 @@ const FOR_ANY_CERTIFICATE: [&str; 4] = [
 ];
 const REQUEST_ID: HeaderName = HeaderName::from_static(REQUEST_ID_METADATA);
 
-pub(crate) async fn guard<U: UseCases>(State(use_cases): State<U>, mut request: Request, next: Next) -> Response {
-    let id = RequestId::new();
-    request.extensions_mut().insert(id.clone());
-    let sender = Sender::of(&request);
-    if let Some(moment) = AnswerBy::told(request.headers()) {
-        request.extensions_mut().insert(moment);
-    }
-    let mut response = match admit(&use_cases, &mut request, &id).await {
-        // Held until the answer: what the body becomes is as large.
-        Ok(Admitted { held, most }) => {
-            let request = request.map(|body| Body::new(BoundedBody::new(body, most, id.clone(), held.clone())));
-            let response = next.run(request).await;
-            drop(held);
-            response
+/// The checks of one request, from its head to its answer.
+pub(crate) struct Guard<'a, U> {
+    use_cases: &'a U,
+    id: RequestId,
+    sender: Sender,
+    /// The room of the body. It is held until the answer, since the decoded message is as large.
+    held: Option<Held>,
+}
+
+impl<'a, U: UseCases> Guard<'a, U> {
+    /// Gives a request that arrives now its id and its deadline.
+    pub(crate) fn new(use_cases: &'a U, request: &mut Request) -> Self {
+        let id = RequestId::new();
+        request.extensions_mut().insert(id.clone());
+        if let Some(moment) = AnswerBy::told(request.headers()) {
+            request.extensions_mut().insert(moment);
         }
-        Err(error) => {
-            use_cases.turned_away(&sender.turned_away(&id), &error);
-            to_wire_error(&error, id.as_str()).into_http()
-        }
-    };
-    if let Some(status) = Status::from_header_map(response.headers())
-        && status.code() != Code::Ok
-    {
-        tracing::debug!(request_id = id.as_str(), status = ?status.code(), "request refused");
-        if status.details().is_empty() {
-            let error = explained(&status);
-            use_cases.turned_away(&sender.turned_away(&id), &error);
-            response = to_wire_error(&error, id.as_str()).into_http();
-        }
+        Self { use_cases, id, sender: Sender::of(request), held: None }
     }
-    if let Ok(mut id) = HeaderValue::from_str(id.as_str()) {
-        // No later answer has it, so it is kept out of the connection's table of headers.
-        id.set_sensitive(true);
-        response.headers_mut().insert(REQUEST_ID, id);
+
+    /// Lets the request in, and bounds its body.
+    ///
+    /// # Errors
+    /// Errors of authentication; ServiceUnavailable if the node has no room.
+    pub(crate) async fn admit(&mut self, request: &mut Request) -> Result<(), ApiError> {
+        let Admitted { held, most } = admit(self.use_cases, request, &self.id).await?;
+        let body = request.body_mut();
+        *body = Body::new(BoundedBody::new(std::mem::take(body), most, self.id.clone(), held.clone()));
+        self.held = Some(held);
+        Ok(())
     }
-    response
+
+    /// Records the refusal of the request, and makes its answer.
+    pub(crate) fn refuse(&self, error: &ApiError) -> Response {
+        self.use_cases.turned_away(&self.sender.turned_away(&self.id), error);
+        to_wire_error(error, self.id.as_str()).into_http()
+    }
+
+    /// Gives the answer the id of the request, and details if it is an error without them.
+    pub(crate) fn let_out(self, mut response: Response) -> Response {
+        if let Some(status) = Status::from_header_map(response.headers())
+            && status.code() != Code::Ok
+        {
+            tracing::debug!(request_id = self.id.as_str(), status = ?status.code(), "request refused");
+            if status.details().is_empty() {
+                response = self.refuse(&explained(&status));
+            }
+        }
+        if let Ok(mut id) = HeaderValue::from_str(self.id.as_str()) {
+            // No later answer has it, so it is kept out of the connection's table of headers.
+            id.set_sensitive(true);
+            response.headers_mut().insert(REQUEST_ID, id);
+        }
+        response
+    }
 }
 
 /// The facts of a request's head that the record of its refusal needs. Copies of them share their bytes.

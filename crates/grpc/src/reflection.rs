@@ -5,6 +5,9 @@ use proto::DECLARATIONS;
 use proto::tonic::service::Routes;
 use tonic_reflection::server::{Builder, Error};
 
+/// The beginning of the paths of both versions.
+pub(crate) const PATHS: &str = "/grpc.reflection.";
+
 /// Adds both versions of the service, as older tools know only the first.
 pub(crate) fn added_to(routes: Routes) -> Routes {
     let added = || -> Result<Routes, Error> {

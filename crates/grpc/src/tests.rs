@@ -66,6 +66,11 @@ fn connection(client: Option<&str>) -> ConnectionInfo {
     }
 }
 
+/// The front as a router, which takes the bodies of generated clients.
+fn routes(fake: Fake) -> Router {
+    Router::new().fallback_service(handler_of(fake))
+}
+
 fn app(fake: &Fake) -> Router {
     routes(fake.clone()).layer(Extension(connection(Some(URI))))
 }

@@ -48,12 +48,12 @@ impl Watched for Service {
 type Messages = BoxStream<'static, Result<Answered, Status>>;
 
 /// Answers a call of the method.
-pub(crate) async fn handle<U: Watched>(use_cases: U, request: HttpRequest<Body>) -> HttpResponse<AnswerBody> {
+pub(crate) async fn handle<U: Watched>(use_cases: &U, request: HttpRequest<Body>) -> HttpResponse<AnswerBody> {
     let Some(stream) = Stream::of_path(request.uri().path()) else {
         return Status::unimplemented("").into_http();
     };
     let mut grpc = Grpc::new(OfWatch).max_decoding_message_size(limits::REQUEST_BODY_BYTES);
-    grpc.server_streaming(service_fn(|request| answer(&use_cases, stream, request)), request).await
+    grpc.server_streaming(service_fn(|request| answer(use_cases, stream, request)), request).await
 }
 
 async fn answer<U: Watched>(

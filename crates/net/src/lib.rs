@@ -18,6 +18,7 @@ pub mod exchange;
 mod expiry;
 mod farewell;
 mod fetch;
+mod handler;
 pub mod identity;
 mod peering;
 pub mod pki;
@@ -32,6 +33,7 @@ mod wrong_server;
 
 pub use ask::{Answered, ask};
 pub use fetch::{Asked, FetchError, Posted, Trust, connect_tls, fetch, post};
+pub use handler::{Answering, Handler};
 pub use identity::{ClientIdentity, PeerIdentity};
 pub use refused::Lately;
 pub use serve::{

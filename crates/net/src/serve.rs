@@ -23,7 +23,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::{Duration, SystemTime};
 
-use axum::Router;
+use axum::body::Body;
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
 use http::Request;
 use hyper::body::Incoming;
 use hyper::service::service_fn;
@@ -36,12 +38,12 @@ use tokio::task::{JoinError, JoinHandle, JoinSet};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_rustls::server::TlsStream;
 use tokio_util::sync::CancellationToken;
-use tower::Service;
 use types::{TlsDetails, limits};
 
 use crate::exchange::{self, ExchangeError, PeerLink, Proven, ServingExchange};
 use crate::expiry::{Acceptor, Stay, validity};
 use crate::farewell::{Lent, take_leave};
+use crate::handler::Handler;
 use crate::identity::{ClientIdentity, IdentityError, PeerIdentity};
 use crate::plain_http;
 use crate::refused::{CertificateFault, Lately, Refused, client_of, name_of};
@@ -231,11 +233,11 @@ impl ServeHandle {
 pub fn serve(
     listener: TcpListener,
     tls: Arc<ServerTls>,
-    app: Router,
+    app: impl Into<Handler>,
     limits: ListenerLimits,
     shutdown: CancellationToken,
 ) -> ServeHandle {
-    listen(listener, &tls, app, None, limits, shutdown, CancellationToken::new())
+    listen(listener, &tls, app.into(), None, limits, shutdown, CancellationToken::new())
 }
 
 /// The same for a node that may lose its place in the cluster. Once `retired` is cancelled, each client is asked to
@@ -244,12 +246,12 @@ pub fn serve(
 pub fn serve_until_retired(
     listener: TcpListener,
     tls: &ServerTls,
-    app: Router,
+    app: impl Into<Handler>,
     limits: ListenerLimits,
     shutdown: CancellationToken,
     retired: CancellationToken,
 ) -> ServeHandle {
-    listen(listener, tls, app, None, limits, shutdown, retired)
+    listen(listener, tls, app.into(), None, limits, shutdown, retired)
 }
 
 /// The same for the peer port: each connection begins with `exchange`, and every request carries what its caller has
@@ -257,18 +259,18 @@ pub fn serve_until_retired(
 pub fn serve_peers(
     listener: TcpListener,
     tls: Arc<ServerTls>,
-    app: Router,
+    app: impl Into<Handler>,
     exchange: Arc<dyn ServingExchange>,
     limits: ListenerLimits,
     shutdown: CancellationToken,
 ) -> ServeHandle {
-    listen(listener, &tls, app, Some(exchange), limits, shutdown, CancellationToken::new())
+    listen(listener, &tls, app.into(), Some(exchange), limits, shutdown, CancellationToken::new())
 }
 
 fn listen(
     listener: TcpListener,
     tls: &ServerTls,
-    app: Router,
+    app: Handler,
     exchange: Option<Arc<dyn ServingExchange>>,
     limits: ListenerLimits,
     shutdown: CancellationToken,
@@ -287,8 +289,7 @@ fn listen(
     let port = Listener {
         acceptor,
         port: tls.port(),
-        // Gives the router its state, which is none. Without that it would build its layers anew for each request.
-        app: app.with_state(()),
+        app,
         exchange,
         http: http(&limits),
         limits,
@@ -304,7 +305,7 @@ fn listen(
 struct Listener {
     acceptor: Acceptor,
     port: Port,
-    app: Router,
+    app: Handler,
     exchange: Option<Arc<dyn ServingExchange>>,
     http: auto::Builder<TokioExecutor>,
     limits: ListenerLimits,
@@ -326,6 +327,14 @@ struct Greeted {
     refused: Option<Arc<Refused>>,
     /// The client's certificate and those behind it.
     chain: Vec<CertificateDer<'static>>,
+}
+
+/// The way in which the node ends a connection.
+enum End {
+    /// The client is asked to leave, and its requests are answered first.
+    Leave,
+    /// The connection is closed at once.
+    CutOff,
 }
 
 async fn accept(socket: TcpListener, listener: Arc<Listener>) {
@@ -494,9 +503,9 @@ impl Listener {
                 if let Some(proven) = proven {
                     request.extensions_mut().insert(proven);
                 }
-                let (answer, unsent) = (app.clone().call(request), unsent.clone());
+                let (answer, unsent) = (app.answer(request.map(Body::new)), unsent.clone());
                 async move {
-                    let answer = answer.await.unwrap_or_else(|never| match never {});
+                    let answer = answer.await;
                     if is_bounded { unsent.keep(answer) } else { Ok(answer) }
                 }
             }
@@ -509,25 +518,34 @@ impl Listener {
             }
         };
 
+        let end = async {
+            tokio::select! {
+                () = stay.is_over() => End::Leave,
+                () = self.shutdown.cancelled() => End::Leave,
+                () = silent => End::Leave,
+                () = self.outlived(proven) => End::Leave,
+                () = trust.ends(&chain) => End::Leave,
+                () = self.retires(retired) => End::Leave,
+                () = unsent.is_stuck(self.limits.send_timeout) => End::CutOff,
+            }
+        };
+        // The set polls these waits only when one of them wakes it, and not for each request.
+        let mut end = FuturesUnordered::from_iter([end]);
+
         let (stream, back) = Lent::new(stream);
         let ended = {
             let mut connection = pin!(self.http.serve_connection(TokioIo::new(stream), service));
             let ended = tokio::select! {
                 ended = connection.as_mut() => Ok(ended),
-                () = stay.is_over() => Err(()),
-                () = self.shutdown.cancelled() => Err(()),
-                () = silent => Err(()),
-                () = self.outlived(proven) => Err(()),
-                () = trust.ends(&chain) => Err(()),
-                () = self.retires(retired) => Err(()),
-                () = unsent.is_stuck(self.limits.send_timeout) => {
-                    tracing::debug!(%peer_addr, "connection cut off: its client does not take its answers");
-                    return;
-                }
+                Some(end) = end.next() => Err(end),
             };
             match ended {
                 Ok(ended) => Ok(ended),
-                Err(()) => {
+                Err(End::CutOff) => {
+                    tracing::debug!(%peer_addr, "connection cut off: its client does not take its answers");
+                    return;
+                }
+                Err(End::Leave) => {
                     leaving.ask();
                     connection.as_mut().graceful_shutdown();
                     // A client that stopped in the middle of the HTTP/2 preface would never end by itself.

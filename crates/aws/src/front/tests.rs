@@ -277,7 +277,7 @@ impl Got {
 }
 
 async fn send(script: Script, request: Request) -> Got {
-    let (head, body) = routes(script).oneshot(request).await.unwrap().into_parts();
+    let (head, body) = handler_of(script).oneshot(request).await.unwrap().into_parts();
     assert_eq!(head.headers[CONTENT_TYPE], "application/x-amz-json-1.1");
     let request_id = head.headers["x-amzn-requestid"].to_str().unwrap();
     assert!(Uuid::try_parse(request_id).is_ok(), "{request_id}");

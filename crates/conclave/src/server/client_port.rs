@@ -1,15 +1,17 @@
 //! The paths of the client port: probes, metrics and the two fronts.
 
+use std::future::ready;
 use std::sync::Arc;
 
 use axum::Router;
 use axum::extract::Request;
 use axum::middleware::from_fn_with_state;
 use axum::routing::get;
-use http::header::{AUTHORIZATION, CONTENT_TYPE};
+use http::Method;
+use http::header::CONTENT_TYPE;
+use net::Handler;
 use service::Service;
 use tokio_util::sync::CancellationToken;
-use tower::ServiceExt;
 use types::{ApiError, ErrorCode};
 
 use super::expelled::refused;
@@ -27,40 +29,44 @@ pub(super) fn app(
     stopping: &CancellationToken,
     metrics: &Arc<Metrics>,
     unjoined: &Arc<Unjoined>,
-) -> Router {
-    // The state, which is none, spares each request the making of the layers.
-    let grpc: Router = grpc::router(service.clone()).with_state(());
-    let signed: Router = aws::take_signatures(grpc.clone(), service.clone()).with_state(());
-    let aws: Router = aws::router(service.clone()).with_state(());
-    let (replica, unjoined) = (service.replica().clone(), unjoined.clone());
+) -> Handler {
     let not_in_a_cluster = from_fn_with_state(unjoined.clone(), unjoined::is_not_ready);
     let is_ready = {
         let (service, stopping, unjoined) = (service.clone(), stopping.clone(), unjoined.clone());
         move || unjoined.advice().is_none() && health::why_not_ready(&service, &stopping).is_none()
     };
-    Router::new()
+    let fronts = fronts(service, unjoined.clone());
+    let router = Router::new()
         .route("/healthz", get(health::live).with_state(service.replica().clone()))
         .route("/metrics", get(metrics::of_node).with_state(metrics.clone()))
         .route("/readyz", get(health::ready).with_state((service.clone(), stopping.clone())).layer(not_in_a_cluster))
         .merge(grpc_health::routes(is_ready, stopping))
         .layer(from_fn_with_state(Arc::<Pace>::default(), probes::in_turn))
-        .fallback(move |request: Request| {
-            let is_grpc = is_grpc(&request);
-            // The seal is the node's own affair.
-            let advice = unjoined.advice().filter(|_| !request.uri().path().starts_with(SEAL_SERVICE));
-            let refusal = replica.expelled().map(|why| why.to_string()).or(advice);
-            let front = match is_grpc {
-                true if request.headers().contains_key(AUTHORIZATION) => signed.clone(),
-                true => grpc.clone(),
-                false => aws.clone(),
-            };
-            async move {
-                match refusal {
-                    Some(why) => Ok(refused(&ApiError::new(ErrorCode::ServiceUnavailable, why), is_grpc)),
-                    None => front.oneshot(request).await,
-                }
-            }
-        })
+        .fallback_service(fronts.clone());
+    let router = Handler::from(router);
+    Handler::new(move |request| if is_operation(&request) { fronts.answer(request) } else { router.answer(request) })
+}
+
+/// Both fronts, for as long as the node belongs to a cluster.
+fn fronts(service: &Service, unjoined: Arc<Unjoined>) -> Handler {
+    let grpc = aws::take_signatures(grpc::handler(service.clone()), service.clone());
+    let (aws, replica) = (aws::handler(service.clone()), service.replica().clone());
+    Handler::new(move |request| {
+        let is_grpc = is_grpc(&request);
+        // The seal is the node's own affair.
+        let advice = unjoined.advice().filter(|_| !request.uri().path().starts_with(SEAL_SERVICE));
+        match replica.expelled().map(|why| why.to_string()).or(advice) {
+            Some(why) => Box::pin(ready(refused(&ApiError::new(ErrorCode::ServiceUnavailable, why), is_grpc))),
+            None if is_grpc => grpc.answer(request),
+            None => aws.answer(request),
+        }
+    })
+}
+
+/// Returns whether a request has the usual form of an operation. The router would give it to the fronts too.
+fn is_operation(request: &Request) -> bool {
+    let path = request.uri().path();
+    request.method() == Method::POST && (path == "/" || path.starts_with("/conclave."))
 }
 
 /// Returns whether a request is a call over gRPC.

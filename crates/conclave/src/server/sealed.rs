@@ -43,12 +43,13 @@ use zeroize::Zeroizing;
 use self::attempts::{Attempt, Attempts};
 use self::log_lines::LogLines;
 use self::shares::Shares;
+use super::client_port::{SEAL_SERVICE, is_grpc};
 use super::custody;
+use super::expelled::refused;
 use super::providers::{self, AtHand};
 use super::shutdown::Signals;
 use super::{
-    Port, SEAL_SERVICE, Tls, client_limits, is_grpc, peers_file, refused, root_certificates, serve_on, serve_peers_on,
-    stop_serving, term_count,
+    Port, Tls, client_limits, peers_file, root_certificates, serve_on, serve_peers_on, stop_serving, term_count,
 };
 use crate::config::Config;
 

@@ -23,7 +23,7 @@ async fn carried(head: Parts, body: &[u8]) -> (Option<CallSignature>, Bytes) {
         sender.send((signature, request.into_body().collect().await.unwrap().to_bytes())).unwrap();
     });
     let request = Request::from_parts(head, Body::from(body.to_vec()));
-    signed_calls::wrap(front, Script::new()).oneshot(request).await.unwrap();
+    signed_calls::wrap(front.into(), Script::new()).oneshot(request).await.unwrap();
     receiver.recv().await.unwrap()
 }
 

@@ -85,7 +85,7 @@ fn signed_for(draft: &Draft, region: &str, service: &str) -> Request {
 
 /// The answer without its request id, which is checked.
 async fn answer(script: Script, request: Request) -> (StatusCode, String) {
-    let (head, body) = routes(script).oneshot(request).await.unwrap().into_parts();
+    let (head, body) = handler_of(script).oneshot(request).await.unwrap().into_parts();
     assert_eq!(head.headers[CONTENT_TYPE], "text/xml");
     let id = head.headers["x-amzn-requestid"].to_str().unwrap();
     let body = body.collect().await.unwrap().to_bytes();
@@ -152,7 +152,7 @@ async fn sts_answers_in_json_to_who_accepts_it_and_iam_never() {
     let ask = async |script: Script, form: &str, service: &str, accept: &'static str| {
         let mut request = signed_for(&draft(form), "us-east-1", service);
         request.headers_mut().insert("accept", accept.parse().unwrap());
-        let (head, body) = routes(script).oneshot(request).await.unwrap().into_parts();
+        let (head, body) = handler_of(script).oneshot(request).await.unwrap().into_parts();
         let id = head.headers["x-amzn-requestid"].to_str().unwrap().to_owned();
         let body = String::from_utf8(body.collect().await.unwrap().to_bytes().to_vec()).unwrap();
         (head.headers[CONTENT_TYPE].to_str().unwrap().to_owned(), body.replace(&id, "ID"))
