@@ -5,7 +5,7 @@ use std::fmt::Write;
 use std::path::Path;
 
 use prost::Message;
-use tonic_prost_build::{Config, FileDescriptorSet};
+use tonic_prost_build::{Builder, Config, FileDescriptorSet};
 
 const FILES: &[&str] = &[
     "conclave/secrets/v1/secrets.proto",
@@ -26,6 +26,19 @@ const FILES: &[&str] = &[
     "conclave/identity/v1/login_profiles.proto",
     "conclave/console/v1/console.proto",
     "conclave/raft/v1/raft.proto",
+];
+
+/// Packages whose generated servers are left out, since they take long to compile. The gRPC front answers their methods
+/// by the tables of `api`.
+const WITHOUT_SERVERS: &[&str] = &[
+    "conclave.keys.v1",
+    "conclave.identity.v1",
+    "conclave.rotations.v1",
+    "conclave.audit.v1",
+    "conclave.monitoring.v1",
+    "conclave.topics.v1",
+    "conclave.logs.v1",
+    "conclave.console.v1",
 ];
 
 /// Messages that carry a secret or its ciphertext, and their fields that are zeroed when they are dropped. Their
@@ -85,7 +98,10 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     std::fs::write(Path::new(&out).join("declarations.bin"), declarations(&descriptors))?;
     let mut config = Config::new();
     config.enable_type_names();
-    tonic_prost_build::configure()
+    let without_server = |builder: Builder, package| builder.server_mod_attribute(package, "#[cfg(false)]");
+    WITHOUT_SERVERS
+        .iter()
+        .fold(tonic_prost_build::configure(), without_server)
         .codec_path("crate::codec::BoundedCodec")
         .bytes(".conclave.raft.v1")
         .bytes(".conclave.cluster.v1.CreateBackupResponse")
