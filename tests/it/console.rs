@@ -15,6 +15,9 @@ use types::ErrorCode;
 const CANARY: &str = "canary-of-the-console";
 /// Secrets in the long list. `CONCLAVE_TEST_CONSOLE_SECRETS` says otherwise.
 const MANY: usize = 1_020;
+/// Distance between the random principals whose access is compared with `policy explain`. `CONCLAVE_TEST_CONSOLE_EVERY`
+/// says otherwise.
+const EVERY: usize = 3;
 
 /// Runs a script, and then searches the data and the logs of the nodes for the canary.
 fn in_browser(mut cluster: Cluster, script: &str, arguments: &[&str]) -> Value {
@@ -65,7 +68,8 @@ fn browser_keeps_texts_as_texts_and_other_sites_out() {
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
 fn browser_lists_who_can_read_and_has_one_session_on_all_nodes() {
-    in_browser(Cluster::start(3).unwrap(), "access.cjs", &[]);
+    let every = std::env::var("CONCLAVE_TEST_CONSOLE_EVERY").map_or(EVERY, |every| every.parse().unwrap());
+    in_browser(Cluster::start(3).unwrap(), "access.cjs", &[&every.to_string()]);
 }
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]

@@ -49,6 +49,8 @@ const COSTLY_REQUESTS: usize = 16;
 /// it grows.
 const STRANGERS: usize = 24;
 const BYTES_OF_STRANGER: usize = 2 * limits::REQUEST_BODY_BYTES;
+/// Pause between the reads of the client that goes on with its work.
+const PULSE: Duration = Duration::from_millis(25);
 /// Wrong signatures after which the next one must have been throttled.
 const GUESSES: usize = 1_000;
 
@@ -196,7 +198,7 @@ impl Pulse {
                 assert_eq!(answer.get_ref().secret_string.as_deref(), Some("value"));
                 slowest = slowest.max(begun.elapsed());
                 reads += 1;
-                tokio::time::sleep(Duration::from_millis(3)).await;
+                tokio::time::sleep(PULSE).await;
             }
             (reads, slowest)
         });

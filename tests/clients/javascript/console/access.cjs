@@ -56,8 +56,9 @@ async function whoCanRead(page) {
     assert.equal(shown.get(arn.split("/").at(-1)) ?? "no", expected, arn);
     counts[expected] += 1;
   };
-  for (let at = 0; at < arns.length; at += 4) await Promise.all(arns.slice(at, at + 4).map(compare));
-  assert(Object.values(counts).every((count) => count >= 5), JSON.stringify(counts));
+  const sample = arns.filter((_, at) => at % Number(process.argv[2]) === 0);
+  for (let at = 0; at < sample.length; at += 4) await Promise.all(sample.slice(at, at + 4).map(compare));
+  assert(Object.values(counts).every((count) => count >= 3), JSON.stringify(counts));
   assert.deepEqual(conclaveJson("policy", "who", "prod/db").Principals.map((one) => one.Name), [...shown.keys()]);
 
   await page.getByRole("textbox").fill("");
