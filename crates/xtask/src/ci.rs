@@ -6,18 +6,18 @@ use anyhow::{Result, bail, ensure};
 
 use crate::provision::cargo_tool;
 use crate::step::{Step, both, exists, root, say, target};
-use crate::test;
+use crate::test::{self, Compiler, TestArgs};
 
-const CARGO_DENY: &str = "0.20.2";
-const CARGO_MACHETE: &str = "0.9.2";
+const CARGO_DENY: &str = "0.19.0";
+const CARGO_MACHETE: &str = "0.9.1";
 
-/// Runs all of it. Tests leave the processors idle for much of their time, and the gates take that time.
+/// Runs all of it. Clippy builds the tests. They leave the processors idle for a part of their time, and the other gates
+/// take that time.
 pub(crate) fn run() -> Result<()> {
     let target = target()?;
     let before = changes()?;
 
-    Step::cargo("format").args(["fmt", "--all", "--check"]).run()?;
-    let tests = test::build(test::TestArgs::default())?;
+    let tests = test::build(TestArgs::default(), Compiler::Clippy)?;
     let (tested, gated) = both(|| tests.run(), || gates(&target));
     match (tested, gated) {
         (Err(tested), Err(gated)) => bail!("{tested:#}\nand {gated:#}"),
@@ -29,17 +29,14 @@ pub(crate) fn run() -> Result<()> {
     say("ci: all passed")
 }
 
-/// Runs the gates in the background. Clippy comes late: a test step that has not begun would wait for its lock of
-/// `target/`.
+/// Runs the gates in the background. The documentation comes last: a test step that has not begun would wait for its
+/// lock of `target/`.
 fn gates(target: &Path) -> Result<()> {
+    Step::cargo("format").args(["fmt", "--all", "--check"]).run_in_background()?;
     unused_dependencies(target)?;
     denied_dependencies(target)?;
     let features = test::FEATURES.join(",");
-    Step::cargo("clippy")
-        .args(["clippy", "--workspace", "--locked", "--all-targets", "--features", &features])
-        .args(["--", "--deny", "warnings"])
-        .run_in_background()?;
-    // The same targets and features as clippy's, so that no dependency is checked twice.
+    // With the examples, all crates have the features of the tests, so no macro or build script is built again.
     Step::cargo("documentation")
         .args(["doc", "--workspace", "--locked", "--no-deps", "--document-private-items"])
         .args(["--lib", "--bins", "--examples", "--features", &features])

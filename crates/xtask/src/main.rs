@@ -51,7 +51,7 @@ enum Task {
 
 fn main() -> ExitCode {
     let result = match Cli::parse().task {
-        Task::Test(args) => test::build(args).and_then(|tests| tests.run()),
+        Task::Test(args) => test::build(args, test::Compiler::Rustc).and_then(|tests| tests.run()),
         Task::Ci => ci::run(),
         Task::Bench(args) => bench::run(&args),
         Task::Prove(args) => prove::run(&args),

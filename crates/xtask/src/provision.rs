@@ -7,6 +7,7 @@ use std::env;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::{Context, Result, bail, ensure};
 
@@ -218,12 +219,22 @@ fn debian_packages(packages: &[&str]) -> Result<()> {
     if !rustix::process::geteuid().is_root() || !exists("apt-get", "--version") {
         bail!("{0} is missing (on Debian: apt-get install {0})", packages.join(" "));
     }
-    Step::new("debian packages", "apt-get").args(["update", "--quiet"]).run()?;
+    update_debian_lists()?;
     Step::new("debian packages", "apt-get")
         .args(["install", "--quiet", "--yes", "--no-install-recommends"])
         .args(packages)
         .env("DEBIAN_FRONTEND", "noninteractive")
         .run()
+}
+
+/// Fetches the lists of Debian's packages, unless this run has done so.
+fn update_debian_lists() -> Result<()> {
+    static ARE_FRESH: AtomicBool = AtomicBool::new(false);
+    if !ARE_FRESH.load(Ordering::Relaxed) {
+        Step::new("debian packages", "apt-get").args(["update", "--quiet"]).run()?;
+        ARE_FRESH.store(true, Ordering::Relaxed);
+    }
+    Ok(())
 }
 
 /// strace; on Debian, as root, installed when it is missing.
@@ -438,7 +449,7 @@ pub(crate) fn unpacked(target: &Path, package: &str, program: &str) -> Result<Pa
     }
     let missing = || format!("{program} is missing, and Debian's package {package} cannot be unpacked");
     if rustix::process::geteuid().is_root() {
-        Step::new("debian packages", "apt-get").args(["update", "--quiet"]).run().with_context(missing)?;
+        update_debian_lists().with_context(missing)?;
     }
     fs::create_dir_all(&directory)?;
     let script = r#"cd "$1" && apt-get download "$0" && dpkg-deb --extract "$0"_*.deb . && rm "$0"_*.deb"#;
@@ -574,24 +585,27 @@ pub(crate) fn may_change_root() -> Result<()> {
     Ok(())
 }
 
-/// A cargo tool of a pinned version under `target/tools`, installed when it is missing there.
+/// A cargo tool of a pinned version under `target/tools`, installed when it is missing there: from conda-forge, or
+/// without micromamba from its source.
 ///
 /// # Errors
 /// When it cannot be installed.
 pub(crate) fn cargo_tool(target: &Path, package: &'static str, version: &'static str) -> Result<PathBuf> {
-    let tools = target.join("tools");
-    let program = tools.join("bin").join(package);
-    let stamp = tools.join(format!("{package}.version"));
-    if fs::read_to_string(&stamp).is_ok_and(|installed| installed == version) && program.is_file() {
+    let folder = target.join(format!("tools/{package}-{version}"));
+    let program = folder.join("bin").join(package);
+    if exists(&program, "--version") {
+        return Ok(program);
+    }
+    if exists("micromamba", "--version") {
+        conda_forge(package, &folder, &[&format!("{package}={version}")])?;
         return Ok(program);
     }
     // Neither optimized nor for debuggers: it is made once and runs for seconds.
     Step::cargo("install")
         .args(["install", "--quiet", "--debug", "--locked", "--force", "--version", version, package, "--root"])
-        .args([&tools])
+        .args([&folder])
         .env("CARGO_PROFILE_DEV_DEBUG", "false")
         .run_in_background()
         .with_context(|| format!("{package} is missing"))?;
-    fs::write(&stamp, version)?;
     Ok(program)
 }

@@ -9,6 +9,8 @@ use clap::Args;
 use crate::provision;
 use crate::step::{Step, both, exists, say, target};
 
+/// The setting that gives the allocator of rustc huge pages, which makes it faster.
+const HUGE_PAGES: &str = "thp:always,metadata_thp:always";
 /// Switches on the tests of whole clusters; without it they show as ignored.
 const CLUSTERS: &str = "tests/clusters";
 /// The tests that need Python: whole modules, and by name.
@@ -102,6 +104,25 @@ pub(crate) struct TestArgs {
     skip_missing: bool,
     /// Runs only the tests with this in their names, in packages and crates alike.
     filter: Option<String>,
+}
+
+/// The compiler of our own crates.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Compiler {
+    Rustc,
+    /// Clippy is rustc with more lints, and each warning ends the build. A separate `cargo clippy` would check the types
+    /// of all crates a second time, which is half of the build.
+    Clippy,
+}
+
+impl Compiler {
+    /// Has a step of cargo use this compiler.
+    fn to(self, step: Step) -> Step {
+        match self {
+            Self::Rustc => step,
+            Self::Clippy => step.env("RUSTC_WORKSPACE_WRAPPER", "clippy-driver").env("CLIPPY_ARGS", "--deny=warnings"),
+        }
+    }
 }
 
 /// The things that tests need beside cargo.
@@ -291,44 +312,48 @@ impl Provided {
 #[derive(Debug)]
 pub(crate) struct Built {
     target: PathBuf,
+    compiler: Compiler,
     provided: Provided,
     filter: Option<String>,
     has_older_databases: bool,
 }
 
 /// Provides and builds everything.
-pub(crate) fn build(args: TestArgs) -> Result<Built> {
+pub(crate) fn build(args: TestArgs, compiler: Compiler) -> Result<Built> {
     let target = target()?;
     let has_older_databases = has_older_databases()?;
     // The same features as the tests are built with, so that nothing is built twice; examples are among the clients.
     let build = |features: String| {
-        Step::cargo("build").args(["build", "--workspace", "--locked", "--all-targets", "--features", &features]).run()
+        let step = Step::cargo("build").args(["build", "--workspace", "--locked", "--all-targets"]);
+        compiler.to(step).args(["--features", &features]).env("MALLOC_CONF", HUGE_PAGES).run()
     };
     // If everything can be installed, the features are known beforehand, and the build need not wait for downloads.
-    let has_all = !args.skip_missing && exists("micromamba", "--version");
+    // Clippy has to see the code of all features in any case.
+    let needs_all = compiler == Compiler::Clippy || !args.skip_missing && exists("micromamba", "--version");
     let (built, provided) =
-        both(|| has_all.then(|| build(FEATURES.join(","))), || Provided::find(&target, args.skip_missing));
+        both(|| needs_all.then(|| build(FEATURES.join(","))), || Provided::find(&target, args.skip_missing));
     let provided = provided?;
     built.transpose()?;
     build(provided.features())?;
-    Ok(Built { target, provided, filter: args.filter, has_older_databases })
+    Ok(Built { target, compiler, provided, filter: args.filter, has_older_databases })
 }
 
 impl Built {
     /// Runs the tests.
     pub(crate) fn run(&self) -> Result<()> {
-        let Self { target, provided, .. } = self;
+        let Self { target, compiler, provided, .. } = self;
         let (binary, filter) = (target.join("debug/conclave"), self.filter.as_deref());
+        let prepared = |step| compiler.to(provided.to(step, &binary));
         if exists("cargo-nextest", "--version") {
-            provided.to(nextest(filter, provided), &binary).run()?;
+            prepared(nextest(filter, provided)).run()?;
         } else {
             for step in libtest(filter, provided) {
-                provided.to(step, &binary).run()?;
+                prepared(step).run()?;
             }
         }
         for older in provision::OLDER_DATABASES.iter().filter(|_| self.has_older_databases) {
             let programs = provision::conda_package(target, &older.package)?;
-            provided.to(of_database(older.tests, filter, provided), &binary).env(older.variable, programs).run()?;
+            prepared(of_database(older.tests, filter, provided)).env(older.variable, programs).run()?;
         }
         provided.skipped.iter().try_for_each(|(tests, why)| {
             let tests = tests.iter().map(|tests| format!("{tests}*")).collect::<Vec<_>>().join(", ");
@@ -364,7 +389,7 @@ fn nextest(filter: Option<&str>, provided: &Provided) -> Step {
     let skipped: Vec<String> = provided.skipped().map(|tests| format!("test(/^{tests}/)")).collect();
     // Tests of clusters wait for half of their time; `.config/nextest.toml` bounds each kind.
     let processors = available_parallelism().map_or(1, usize::from);
-    let step = step.args(["--test-threads".to_owned(), (processors + processors / 2).to_string()]);
+    let step = step.args(["--test-threads".to_owned(), (2 * processors).to_string()]);
     let step = match skipped.as_slice() {
         [] => step,
         _ => step.args(["--filterset".to_owned(), format!("not (package(tests) and ({}))", skipped.join(" or "))]),
