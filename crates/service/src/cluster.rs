@@ -14,10 +14,11 @@ use crate::api::cluster::{
 use crate::authorize::{Action, Authorized, authorize};
 use crate::backups::BackupStatus;
 use crate::caller::{Answer, Caller};
-use crate::door::{UseCase, deadline};
+use crate::door::{UseCase, View, deadline};
 use crate::record::{OpenRecord, administration};
 use crate::service::Service;
 use crate::shape::Constraints;
+use crate::throttle::Turn;
 
 /// Longest time that a status waits for a quorum. After that, this node decides on the caller by its own state.
 const STATUS_BARRIER_TIME: Duration = Duration::from_secs(1);
@@ -229,13 +230,31 @@ impl Service {
         input: U::Input,
         record: &mut OpenRecord<'_>,
     ) -> Result<Answer<U::Output>, ApiError> {
+        let (_turn, view) = self.admit_operator(caller, U::WITHOUT_QUORUM, record).await?;
+        let request = U::parse(input, &view.namespace)?;
+        record.subject = U::subject(&request);
+        let authorized = authorize(&view, U::ACTION, &request, &mut record.decision)?;
+        let output = Box::pin(U::perform(authorized, self, &view.principal)).await?;
+        if let Some(subject) = &record.subject {
+            administration(U::ACTION, &view, subject);
+        }
+        Ok(Answer { output, applied_index: view.index(), age: None })
+    }
+
+    /// Lets an operator in, for as long as the turn is kept.
+    async fn admit_operator<'a>(
+        &'a self,
+        caller: &'a Caller,
+        without_quorum: bool,
+        record: &mut OpenRecord<'_>,
+    ) -> Result<(Turn<'a>, View<'a>), ApiError> {
         let (door, replica) = (&self.door, self.replica());
         if replica.members().is_empty() {
             return Err(in_no_cluster(replica.id()));
         }
         // Operators have no share: what they do is rare, and most needed when there is contention.
-        let _turn = door.enter(caller)?;
-        let view = if U::WITHOUT_QUORUM {
+        let turn = door.enter(caller)?;
+        let view = if without_quorum {
             let soon = Instant::now() + STATUS_BARRIER_TIME;
             match replica.read_barrier(soon).await {
                 Ok(published) => {
@@ -249,14 +268,7 @@ impl Service {
             let published = replica.read_barrier(deadline(caller)).await.map_err(no_quorum)?;
             door.current_view(caller, published, record)?
         };
-        let request = U::parse(input, &view.namespace)?;
-        record.subject = U::subject(&request);
-        let authorized = authorize(&view, U::ACTION, &request, &mut record.decision)?;
-        let output = Box::pin(U::perform(authorized, self, &view.principal)).await?;
-        if let Some(subject) = &record.subject {
-            administration(U::ACTION, &view, subject);
-        }
-        Ok(Answer { output, applied_index: view.index(), age: None })
+        Ok((turn, view))
     }
 }
 

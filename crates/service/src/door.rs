@@ -16,7 +16,7 @@ use tokio::sync::Semaphore;
 use types::{ApiError, ErrorCode, Namespace, Principal, ProposalId, Region, Timestamp, limits};
 
 use crate::authenticate::{Authenticator, Proved};
-use crate::authorize::{Action, authorize, rests_on_tags};
+use crate::authorize::{Action, authorize_any, rests_on_tags};
 use crate::caller::{Answer, Caller, Credential};
 use crate::console::{ConsolePlace, Hashing, Load};
 use crate::key_uses::KeyUses;
@@ -367,7 +367,7 @@ impl<R: Replicated> Door<R> {
             (view, age) = (newer.abroad(action, reading.target()?).unwrap_or(newer), None);
         }
         if let Some(relaxation) = relaxation {
-            authorize(&view, relaxation.action(), reading.target()?, &mut record.decision)?;
+            authorize_any(&view, relaxation.action(), reading.target()?, &mut record.decision)?;
         }
         reading.act(&view, &mut record.decision).await?;
         Ok(Answer { output: (), applied_index: view.published.applied_index, age })

@@ -33,7 +33,7 @@ impl View<'_> {
             Object::Secret(SecretObject { secret: Some(_), .. }) | Object::Key(KeyObject { key: Some(_), .. })
         );
         let is_let_in = is_there
-            && decide(&there, action, &object, request.resource(), |keys| request.conditions(keys, &there)).is_ok();
+            && decide(&there, action, &object, request.resource(), &|keys| request.conditions(keys, &there)).is_ok();
         drop(object);
         is_let_in.then_some(there)
     }

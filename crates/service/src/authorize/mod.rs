@@ -136,19 +136,32 @@ impl<T: ?Sized> Deref for Authorized<'_, T> {
 ///
 /// # Errors
 /// AccessDenied, in the words of AWS.
-pub(crate) fn authorize<'r, T: Target + ?Sized>(
+pub(crate) fn authorize<'r, T: Target>(
     view: &View<'_>,
     action: Action,
     request: &'r T,
     trace: &mut Option<Decision>,
 ) -> Result<Authorized<'r, T>, ApiError> {
+    authorize_any(view, action, request, trace).map(|()| Authorized(request))
+}
+
+/// The same for a request of any type, so that it is compiled once for all operations.
+///
+/// # Errors
+/// AccessDenied, in the words of AWS.
+pub(crate) fn authorize_any(
+    view: &View<'_>,
+    action: Action,
+    request: &dyn Target,
+    trace: &mut Option<Decision>,
+) -> Result<(), ApiError> {
     let object = request.object(view);
-    let decided = decide(view, action, &object, request.resource(), |keys| request.conditions(keys, view));
+    let decided = decide(view, action, &object, request.resource(), &|keys| request.conditions(keys, view));
     let resource = object.recorded(view, decided.is_ok());
     match decided {
         Ok(decision) => {
             *trace = Some(Decision { resource, ..decision });
-            Ok(Authorized(request))
+            Ok(())
         }
         Err(denied) => {
             // Only the owner of a role may know why it refuses a caller, and whether it exists.
@@ -201,7 +214,7 @@ pub(crate) fn may_use_key(
     }
     let context = context();
     let object = KeyObject { is_via_secrets: true, ..KeyObject::found(key, view) }.with_context(&context);
-    match decide(view, action, &Object::Key(object), None, |_| ()) {
+    match decide(view, action, &Object::Key(object), None, &|_| ()) {
         Ok(_) => Ok(()),
         Err(_) => Err(ApiError::new(ErrorCode::AccessDenied, "Access to KMS is not allowed")),
     }
@@ -213,16 +226,16 @@ pub(crate) fn locks_out(view: &View<'_>, target: &SecretTarget, policy: &Policy)
     let policy = Arc::new(policy.clone().resolve(|arn| view.state().id_of_arn(arn)));
     let object = Object::Secret(SecretObject { policy: Some(&policy), ..SecretObject::of(target, view) });
     let blocks = |keys: &mut Conditions<'_, '_>| keys.flag("secretsmanager:BlockPublicPolicy", true);
-    decide(view, Action::PutResourcePolicy, &object, None, blocks).is_err()
+    decide(view, Action::PutResourcePolicy, &object, None, &blocks).is_err()
 }
 
 /// Decides on one more action of a request that may be made.
 ///
 /// # Errors
 /// AccessDenied, in the words of AWS.
-pub(crate) fn also_allowed<T: Target>(view: &View<'_>, action: Action, request: &T) -> Result<(), ApiError> {
+pub(crate) fn also_allowed(view: &View<'_>, action: Action, request: &dyn Target) -> Result<(), ApiError> {
     let object = request.object(view);
-    let decided = decide(view, action, &object, request.resource(), |keys| request.conditions(keys, view));
+    let decided = decide(view, action, &object, request.resource(), &|keys| request.conditions(keys, view));
     decided.map(drop).map_err(|denied| denied.error)
 }
 
@@ -244,7 +257,7 @@ pub(crate) fn may_overwrite(view: &View<'_>, secret: &Arc<Secret>) -> Result<(),
     let object = Object::Secret(SecretObject { arn: secret.arn.as_str().into(), secret: Some(secret), policy: None });
     let at_once = |keys: &mut Conditions<'_, '_>| keys.flag("secretsmanager:ForceDeleteWithoutRecovery", true);
     // The caller knows its name, and not the rest of its ARN.
-    let decided = decide(view, Action::DeleteSecret, &object, Some(secret.name.as_str()), at_once);
+    let decided = decide(view, Action::DeleteSecret, &object, Some(secret.name.as_str()), &at_once);
     decided.map(drop).map_err(|denied| denied.error)
 }
 
@@ -260,7 +273,7 @@ pub(crate) fn must_keep_access<T: Target>(
 ) -> Result<(), ApiError> {
     let object = SecretObject { arn: tagged.arn.as_str().into(), secret: Some(tagged), policy: None };
     let object = Object::Secret(object);
-    let decided = decide(view, action, &object, request.resource(), |keys| request.conditions(keys, view));
+    let decided = decide(view, action, &object, request.resource(), &|keys| request.conditions(keys, view));
     decided.map(drop).map_err(|denied| denied.error)
 }
 
@@ -279,7 +292,7 @@ pub(crate) fn must_be_allowed(
     object: &Object<'_>,
     given: Option<&str>,
 ) -> Result<Decision, ApiError> {
-    decide(view, action, object, given, |_| ()).map_err(|denied| denied.error)
+    decide(view, action, object, given, &|_| ()).map_err(|denied| denied.error)
 }
 
 /// A decision against a request, and what its caller is told.
@@ -295,7 +308,7 @@ fn decide<'v>(
     action: Action,
     object: &'v Object<'v>,
     given: Option<&str>,
-    conditions: impl FnOnce(&mut Conditions<'_, 'v>),
+    conditions: &dyn Fn(&mut Conditions<'_, 'v>),
 ) -> Result<Decision, Denied> {
     if let Some(denied) = accounts::denied(view, action, object, given) {
         return Err(denied);
