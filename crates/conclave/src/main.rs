@@ -4,8 +4,8 @@
 //! that need no server in their process.
 //!
 //! # Decisions
-//! * The allocator is mimalloc, because a put costs mostly allocations. Huge pages are off: with them a node takes
-//!   twice the memory.
+//! * A release does not optimize this crate: it is compiled last, and alone. The crate starts and stops the parts of a
+//!   node, and gives each request to a front. Work for each request belongs into another crate.
 //! * Link-time optimisation is off. It was worth 3 %, and makes builds much longer.
 
 mod config;
@@ -16,11 +16,8 @@ mod server;
 
 use std::process::ExitCode;
 
+use allocator as _;
 use cli::Binary;
-use mimalloc::MiMalloc;
-
-#[global_allocator]
-static ALLOCATOR: MiMalloc = MiMalloc;
 
 fn main() -> ExitCode {
     // Every command may hold a key: of the operator's directory, a share, a value.

@@ -57,7 +57,7 @@ use key_service::Barrier;
 use net::exchange::ServingExchange;
 use net::tls::{PeerDialer, ServerTls};
 use net::{ListenerLimits, ServeHandle};
-use service::{MonitoringSettings, Service};
+use service::{Counts, MonitoringSettings, Service};
 use state::Levels;
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::Mutex;
@@ -74,7 +74,7 @@ use crate::harden;
 
 use self::console_port::ConsolePort;
 use self::custody::Custody;
-use self::metrics::{Counts, Metrics, OwnPort, Sources};
+use self::metrics::{Metrics, OwnPort, Sources};
 use self::renewal::Keeper;
 use self::shutdown::Signals;
 use self::term_count::TermCount;

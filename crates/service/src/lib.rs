@@ -98,7 +98,7 @@ pub use key_service::ProviderKind;
 pub use quotas::{ListQuotasOutput, QuotaValue, SetQuotaOutput};
 pub use reach::Destinations;
 pub use reads::RelaxedReads;
-pub use record::{Ending, Record, Recorder, TracingRecorder, TurnedAway};
+pub use record::{Counts, Ending, Record, Recorder, Totals, TracingRecorder, TurnedAway};
 pub use request_id::new_request_id;
 pub use rotations::{RotationCounts, RotationEvent, RotationEventKind, RotationSettings};
 pub use sealing::{

@@ -1,7 +1,7 @@
 //! The record of a request: one for each that came through the door, however it ended.
 //!
 //! ```text
-//! OpenRecord -> Recorder   lines of the log
+//! OpenRecord -> Recorder   lines of the log, and `counts` for metrics
 //!            -> Trail      the audit trail, whose records people find again
 //!                 |- actor       the caller
 //!                 |- members     the request, without what is secret or not known to be harmless
@@ -22,6 +22,7 @@
 mod actor;
 mod answered;
 mod batch;
+mod counts;
 mod members;
 mod recording;
 mod strangers;
@@ -33,6 +34,7 @@ use std::time::{Duration, Instant};
 
 use api::{Input, Operation, Output, RequestInput};
 use audit::{BEGINNING_TIME, Decided, Failure, Kind, Resource, Ticket, Unavailable, Value};
+use futures_util::FutureExt;
 use types::{ApiError, ErrorCode, KeyId, Principal, Region, limits};
 
 use crate::authenticate::Proved;
@@ -46,6 +48,7 @@ use crate::work::Work;
 use answered::Answered;
 use members::Parameters;
 
+pub use counts::{Counts, Totals};
 pub use recording::TurnedAway;
 pub(crate) use recording::{DeletionEvent, Recording, keep};
 
@@ -347,15 +350,20 @@ impl<'a> OpenRecord<'a> {
     /// # Errors
     /// Those of the result. ServiceUnavailable for an answer with a secret whose record cannot be written;
     /// OutcomeUnknown for such a change, because it was made.
-    pub(crate) async fn end<T>(mut self, result: Result<T, ApiError>) -> Result<T, ApiError> {
-        let ending = result.as_ref().map_or_else(|error| Ending::Refused(error.code), |_| Ending::Answered);
+    pub(crate) fn end<T>(self, result: Result<T, ApiError>) -> impl Future<Output = Result<T, ApiError>> {
+        self.end_with(result.as_ref().err().cloned()).map(|ended| ended.and(result))
+    }
+
+    /// The part of [`Self::end`] that is compiled once for all types of answers.
+    async fn end_with(mut self, error: Option<ApiError>) -> Result<(), ApiError> {
+        let ending = error.as_ref().map_or(Ending::Answered, |error| Ending::Refused(error.code));
         let has_changed = !is_read_only(self.event().1);
-        let must_wait = result.is_ok() && (has_changed || self.answered.has_secret);
+        let must_wait = error.is_none() && (has_changed || self.answered.has_secret);
         let may_go_without = self.may_go_without;
         let until = deadline(self.caller).max(Instant::now() + DURABLE_TIME);
         let is_in_time = self.beginning.is_some() && self.caller.arrived.elapsed() < BEGINNING_TIME;
         let mut of_end = Vec::new();
-        self.write(ending, result.as_ref().err(), &mut |ticket| of_end.extend((!is_in_time).then_some(ticket)));
+        self.write(ending, error.as_ref(), &mut |ticket| of_end.extend((!is_in_time).then_some(ticket)));
         let beginning = self.beginning.take().filter(|_| is_in_time);
         drop(self);
         for ticket in beginning.into_iter().chain(of_end).filter(|_| must_wait) {
@@ -368,7 +376,7 @@ impl<'a> OpenRecord<'a> {
                 Err(reason) => return Err(not_recordable(&reason)),
             }
         }
-        result
+        Ok(())
     }
 
     /// Service and name of the event. The name is that of the operation, where policies have another one.

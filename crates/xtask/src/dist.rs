@@ -55,7 +55,7 @@ fn date() -> Result<String> {
 
 fn release() -> Result<PathBuf> {
     let build = ["build", "--release", "--locked", "--package", "conclave", "--bin", "conclave"];
-    Step::cargo("build").args(build).run()?;
+    Step::cargo("build").args(build).env("CARGO_PROFILE_RELEASE_DEBUG", "line-tables-only").run()?;
     Ok(target()?.join("release/conclave"))
 }
 

@@ -9,8 +9,6 @@ use clap::Args;
 use crate::provision;
 use crate::step::{Step, both, exists, say, target};
 
-/// The setting that gives the allocator of rustc huge pages, which makes it faster.
-const HUGE_PAGES: &str = "thp:always,metadata_thp:always";
 /// Switches on the tests of whole clusters; without it they show as ignored.
 const CLUSTERS: &str = "tests/clusters";
 /// The tests that need Python: whole modules, and by name.
@@ -325,7 +323,7 @@ pub(crate) fn build(args: TestArgs, compiler: Compiler) -> Result<Built> {
     // The same features as the tests are built with, so that nothing is built twice; examples are among the clients.
     let build = |features: String| {
         let step = Step::cargo("build").args(["build", "--workspace", "--locked", "--all-targets"]);
-        compiler.to(step).args(["--features", &features]).env("MALLOC_CONF", HUGE_PAGES).run()
+        compiler.to(step).args(["--features", &features]).run()
     };
     // If everything can be installed, the features are known beforehand, and the build need not wait for downloads.
     // Clippy has to see the code of all features in any case.

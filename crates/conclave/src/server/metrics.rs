@@ -1,8 +1,7 @@
 //! `/metrics`, in the text format of Prometheus.
 //!
 //! ```text
-//! counts    requests and syncs, counted as they happen
-//! sources   everything else, read from the parts of the node when it is asked for
+//! sources   the figures, read from the parts of the node when it is asked for
 //! sheet     the figures of one answer
 //! load      a few of them over time, for the console
 //! ```
@@ -11,7 +10,6 @@
 //! for them, so they name no secret, no account and no caller, and their text is made once a second at most.
 //! `deploy/observability/README.md` lists them, and a test compares that list with a running node.
 
-mod counts;
 pub(super) mod load;
 mod sheet;
 mod sources;
@@ -32,7 +30,6 @@ use net::tls::ServerTls;
 use tokio::sync::Mutex;
 use tokio_util::sync::CancellationToken;
 
-pub(super) use self::counts::Counts;
 pub(super) use self::sheet::Sheet;
 pub(super) use self::sources::Sources;
 use self::sources::basics;

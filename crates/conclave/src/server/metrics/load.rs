@@ -3,10 +3,9 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use service::{LoadSample, UseCases};
+use service::{LoadSample, Totals, UseCases};
 
 use super::Metrics;
-use super::counts::Totals;
 
 const EVERY: Duration = Duration::from_secs(10);
 

@@ -49,9 +49,13 @@ impl Sheet {
         }));
     }
 
+    fn add(&self, figures: prometheus::Result<impl Collector + 'static>) {
+        self.register(figures.map(|figures| Box::new(figures) as _));
+    }
+
     /// Adds figures that are kept elsewhere. A wrong name costs this figure alone.
-    pub(super) fn add(&self, figures: prometheus::Result<impl Collector + 'static>) {
-        if let Err(error) = figures.and_then(|figures| self.0.register(Box::new(figures))) {
+    pub(super) fn register(&self, figures: prometheus::Result<Box<dyn Collector>>) {
+        if let Err(error) = figures.and_then(|figures| self.0.register(figures)) {
             tracing::error!(%error, "a metric is left out");
         }
     }

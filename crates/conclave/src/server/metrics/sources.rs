@@ -8,10 +8,10 @@ use consensus::{Clock, Replica, Role};
 use key_service::Barrier;
 use key_service::memory::{self, MemoryStatus};
 use net::ListenerStats;
-use service::{BackupStatus, RotationCounts, Service, TermKeeper, TermsHealth};
+use service::{BackupStatus, Counts, RotationCounts, Service, TermKeeper, TermsHealth};
 use types::Timestamp;
 
-use super::{Counts, Sheet};
+use super::Sheet;
 use crate::server::SystemClock;
 use crate::server::certificates::Certificates;
 use crate::server::sinks::Progress;
@@ -38,7 +38,7 @@ impl Sources {
         let state = &replica.local_state().state;
         sheet.gauge("secrets", "Secrets, those scheduled for deletion too.", state.secret_count() as f64);
         sheet.gauge("level", "The level of the cluster's data.", state.level().0.into());
-        self.counts.show(&sheet);
+        self.counts.figures().into_iter().for_each(|figures| sheet.register(Ok(figures)));
         self.certificates.show_in(&sheet);
         raft(&sheet, replica);
         peers(&sheet, replica);

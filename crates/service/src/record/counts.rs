@@ -4,16 +4,17 @@
 
 use prometheus::core::Collector;
 use prometheus::{Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, Opts};
-use service::{Ending, Record, Recorder, RotationEvent, TracingRecorder};
 use types::{ErrorCode, GrpcStatus};
 
-use super::Sheet;
+use super::{Ending, Record, Recorder, TracingRecorder};
+use crate::rotations::RotationEvent;
 
 /// Bounds of the times of requests and syncs, in seconds. The last bound is the deadline of a request.
 const SECONDS: [f64; 12] = [0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1.0, 2.5, 10.0];
 
 /// Counts requests, and passes their records on to the log.
-pub(in crate::server) struct Counts {
+#[derive(Debug)]
+pub struct Counts {
     requests: IntCounterVec,
     durations: HistogramVec,
     /// Sums over all operations. They are there from the start, so that an alert sees the first request too.
@@ -24,11 +25,14 @@ pub(in crate::server) struct Counts {
 }
 
 /// Sums since the start. A pair is a count and its seconds.
-#[derive(Clone, Copy)]
-pub(super) struct Totals {
-    pub(super) requests: (u64, f64),
-    pub(super) refusals: u64,
-    pub(super) syncs: (u64, f64),
+#[derive(Clone, Copy, Debug)]
+pub struct Totals {
+    /// Requests that have ended.
+    pub requests: (u64, f64),
+    /// Requests that have failed, were denied, or had no good credential.
+    pub refusals: u64,
+    /// Syncs of the disk.
+    pub syncs: (u64, f64),
 }
 
 impl Counts {
@@ -36,7 +40,7 @@ impl Counts {
     ///
     /// # Errors
     /// A name that Prometheus does not take.
-    pub(in crate::server) fn begin() -> prometheus::Result<Self> {
+    pub fn begin() -> prometheus::Result<Self> {
         let times = |name, help| HistogramOpts::new(name, help).buckets(SECONDS.to_vec());
         let requests = Opts::new("requests_total", "Requests that have ended on this node.");
         let durations = times("request_duration_seconds", "Time from the arrival of a request to its result.");
@@ -54,16 +58,20 @@ impl Counts {
         })
     }
 
-    pub(super) fn show(&self, sheet: &Sheet) {
-        sheet.add(Ok(self.requests.clone()));
-        sheet.add(Ok(self.durations.clone()));
-        sheet.add(Ok(self.syncs.clone()));
-        for sum in [&self.failed, &self.denied, &self.unauthenticated] {
-            sheet.add(Ok(sum.clone()));
-        }
+    /// All figures, for a registry of Prometheus.
+    pub fn figures(&self) -> [Box<dyn Collector>; 6] {
+        [
+            Box::new(self.requests.clone()),
+            Box::new(self.durations.clone()),
+            Box::new(self.syncs.clone()),
+            Box::new(self.failed.clone()),
+            Box::new(self.denied.clone()),
+            Box::new(self.unauthenticated.clone()),
+        ]
     }
 
-    pub(super) fn totals(&self) -> Totals {
+    /// The sums until now.
+    pub fn totals(&self) -> Totals {
         let families = self.durations.collect();
         let times = families.iter().flat_map(|family| family.get_metric()).map(|series| series.get_histogram());
         Totals {
@@ -110,20 +118,22 @@ impl Recorder for Counts {
 
 #[cfg(test)]
 mod tests {
+    use prometheus::{Registry, TextEncoder};
+
     use super::*;
 
     #[test]
     fn refusals_are_summed_by_their_cause() {
-        let (counts, sheet) = (Counts::begin().unwrap(), Sheet::new());
+        let (counts, registry) = (Counts::begin().unwrap(), Registry::new());
         let failed = [ErrorCode::OutcomeUnknown, ErrorCode::ServiceUnavailable, ErrorCode::InternalService];
         let others =
             [ErrorCode::InvalidSignature, ErrorCode::ExpiredToken, ErrorCode::AccessDenied, ErrorCode::NotFound];
         failed.into_iter().chain(others).for_each(|code| counts.turned_away(("kms", "Decrypt"), code));
-        counts.show(&sheet);
-        let text = sheet.text();
+        counts.figures().into_iter().for_each(|figures| registry.register(figures).unwrap());
+        let text = TextEncoder::new().encode_to_string(&registry.gather()).unwrap();
         let unknown = r#"total{code="OutcomeUnknown",operation="Decrypt",service="kms"} 1"#;
         for line in ["failed_total 3", "unauthenticated_total 2", "denied_total 1", unknown] {
-            assert!(text.contains(&format!("\nconclave_requests_{line}\n")), "{line}: {text}");
+            assert!(text.contains(&format!("\nrequests_{line}\n")), "{line}: {text}");
         }
     }
 }
