@@ -53,7 +53,7 @@ fn denied_dependencies(target: &Path) -> Result<()> {
     let deny = cargo_tool(target, "cargo-deny", CARGO_DENY)?;
     let check = |checks: &[&str]| {
         Step::new("dependencies", &deny)
-            .args(["--workspace", "--locked", "--config", ".cargo/deny.toml", "check"])
+            .args(["--workspace", "--locked", "check", "--config", ".cargo/deny.toml"])
             .args(checks)
             .run_in_background()
     };

@@ -248,15 +248,19 @@ pub(crate) fn strace() -> Result<PathBuf> {
     on_path("strace")
 }
 
-/// Chromium; on Debian, as root, installed when it is missing.
+/// Chromium without its windows and menus, which takes half of the processor time; on Debian, as root, installed when it
+/// is missing. Elsewhere the whole browser will do.
 ///
 /// # Errors
 /// Chromium is missing and cannot be installed.
 pub(crate) fn chromium() -> Result<PathBuf> {
-    if !exists("chromium", "--version") {
-        debian_packages(&["chromium", "fonts-liberation"])?;
+    const SHELL: &str = "chromium-headless-shell";
+    if on_path(SHELL).is_err()
+        && let Err(error) = debian_packages(&[SHELL, "fonts-liberation"])
+    {
+        return on_path("chromium").map_err(|_| error);
     }
-    on_path("chromium")
+    on_path(SHELL)
 }
 
 /// The library that gives a program another time; on Debian, as root, installed when it is missing.
