@@ -16,7 +16,6 @@ mod server;
 
 use std::process::ExitCode;
 
-use allocator as _;
 use cli::Binary;
 
 fn main() -> ExitCode {

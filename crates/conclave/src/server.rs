@@ -41,6 +41,7 @@ mod unjoined;
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use std::os::unix::process::CommandExt;
+use std::pin::pin;
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -57,6 +58,7 @@ use key_service::Barrier;
 use net::exchange::ServingExchange;
 use net::tls::{PeerDialer, ServerTls};
 use net::{ListenerLimits, ServeHandle};
+use runtime::Runtime;
 use service::{Counts, MonitoringSettings, Service};
 use state::Levels;
 use tokio::net::{TcpListener, TcpSocket};
@@ -130,20 +132,14 @@ pub(crate) fn run(args: &ServerArgs, output: Output) -> anyhow::Result<()> {
     log_to_stderr(config.log.format, filter);
     harden::log_refusals();
     doubts.iter().for_each(|doubt| tracing::warn!("{doubt}"));
-    let mut runtime = match config.node.worker_threads {
-        1 => tokio::runtime::Builder::new_current_thread(),
-        threads => {
-            let mut builder = tokio::runtime::Builder::new_multi_thread();
-            builder.worker_threads(threads);
-            builder
-        }
-    };
-    let runtime = runtime.enable_all().build()?;
-    match runtime.block_on(Box::pin(serve(Arc::new(config), args)))? {
+    let runtime = Runtime::new(config.node.worker_threads)?;
+    let mut end = Ok(End::Stopped);
+    runtime.run(pin!(async { end = Box::pin(serve(Arc::new(config), args)).await }));
+    match end? {
         End::Stopped => Ok(()),
         End::AtItsStart => {
             // A large state may still be read, in vain.
-            runtime.shutdown_background();
+            runtime.abandon();
             Ok(())
         }
         End::Sealed => Err(begin_anew()),

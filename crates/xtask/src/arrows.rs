@@ -45,7 +45,7 @@ const TABLE: &[(&str, &[&str])] = &[
     ("grpc", &["api", "audit", "service", "proto", "net"]),
     ("aws", &["api", "audit", "service", "proto", "net"]),
     ("difference", &[]),
-    ("allocator", &[]),
+    ("runtime", &[]),
     ("console", &["api", "service", "net", "difference"]),
     ("client", &["proto"]),
     ("cli", &["policy", "state", "key-service", "audit", "proto", "net", "storage", "client", "backups", "difference"]),
