@@ -69,6 +69,7 @@ fn browser_keeps_texts_as_texts_and_other_sites_out() {
 #[test]
 fn browser_lists_who_can_read_and_has_one_session_on_all_nodes() {
     let every = std::env::var("CONCLAVE_TEST_CONSOLE_EVERY").map_or(EVERY, |every| every.parse().unwrap());
+    assert!(every > 0, "CONCLAVE_TEST_CONSOLE_EVERY is 1 or more");
     in_browser(Cluster::start(3).unwrap(), "access.cjs", &[&every.to_string()]);
 }
 

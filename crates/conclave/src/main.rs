@@ -5,7 +5,8 @@
 //!
 //! # Decisions
 //! * A release does not optimize this crate: it is compiled last, and alone. The crate starts and stops the parts of a
-//!   node, and gives each request to a front. Work for each request belongs into another crate.
+//!   node, gives each request to a front, and passes finished audit records on to sinks. Other work for each request
+//!   belongs in another crate.
 //! * Link-time optimisation is off. It was worth 3 %, and makes builds much longer.
 
 mod config;

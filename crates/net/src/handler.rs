@@ -1,7 +1,7 @@
 //! The answers of a port or a front, as one function.
 //!
-//! Each router and each layer of axum copies its state and allocates several times for a request. A front has one way
-//! for all paths, so it needs neither.
+//! Each router and each layer of axum copies its state and allocates several times for a request. Fronts find their
+//! operations in the tables of `api`, so they need neither.
 
 use std::convert::Infallible;
 use std::fmt;

@@ -1,7 +1,7 @@
 //! The allocator of the binary, and the loop that runs its tasks.
 //!
-//! Both are compiled in the crate that names them, and every request needs them. The binary's own crate is not
-//! optimized, and this one is.
+//! Every request needs both. They are generic code of libraries, so they get the optimization of the crate that uses
+//! them. That is this crate, because releases do not optimize the binary's own.
 //!
 //! The allocator is mimalloc, because a put costs mostly allocations. Huge pages are off: with them a node takes twice
 //! the memory.

@@ -8,11 +8,11 @@ use crate::provision::cargo_tool;
 use crate::step::{Step, both, exists, root, say, target};
 use crate::test::{self, Compiler, TestArgs};
 
+/// Versions that conda-forge has. From 0.20 on, cargo-deny wants `--config` before `check`.
 const CARGO_DENY: &str = "0.19.0";
 const CARGO_MACHETE: &str = "0.9.1";
 
-/// Runs all of it. Clippy builds the tests. They leave the processors idle for a part of their time, and the other gates
-/// take that time.
+/// Runs all of it. Clippy builds the tests, and the other gates run while the tests leave processors idle.
 pub(crate) fn run() -> Result<()> {
     let target = target()?;
     let before = changes()?;

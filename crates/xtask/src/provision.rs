@@ -248,8 +248,8 @@ pub(crate) fn strace() -> Result<PathBuf> {
     on_path("strace")
 }
 
-/// Chromium without its windows and menus, which takes half of the processor time; on Debian, as root, installed when it
-/// is missing. Elsewhere the whole browser will do.
+/// Chromium without its windows and menus, which takes half of the processor time; on Debian, as root, installed
+/// when it is missing. Elsewhere the whole browser will do.
 ///
 /// # Errors
 /// Chromium is missing and cannot be installed.
@@ -590,7 +590,7 @@ pub(crate) fn may_change_root() -> Result<()> {
 }
 
 /// A cargo tool of a pinned version under `target/tools`, installed when it is missing there: from conda-forge, or
-/// without micromamba from its source.
+/// else from its source.
 ///
 /// # Errors
 /// When it cannot be installed.
@@ -600,8 +600,7 @@ pub(crate) fn cargo_tool(target: &Path, package: &'static str, version: &'static
     if exists(&program, "--version") {
         return Ok(program);
     }
-    if exists("micromamba", "--version") {
-        conda_forge(package, &folder, &[&format!("{package}={version}")])?;
+    if conda_forge(package, &folder, &[&format!("{package}={version}")]).is_ok() {
         return Ok(program);
     }
     // Neither optimized nor for debuggers: it is made once and runs for seconds.

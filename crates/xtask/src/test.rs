@@ -108,8 +108,8 @@ pub(crate) struct TestArgs {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Compiler {
     Rustc,
-    /// Clippy is rustc with more lints, and each warning ends the build. A separate `cargo clippy` would check the types
-    /// of all crates a second time, which is half of the build.
+    /// Clippy is rustc with more lints, and each warning ends the build. A separate `cargo clippy` would check the
+    /// types of all crates a second time, which is half of the build.
     Clippy,
 }
 

@@ -58,7 +58,7 @@ async function whoCanRead(page) {
   };
   const sample = arns.filter((_, at) => at % Number(process.argv[2]) === 0);
   for (let at = 0; at < sample.length; at += 4) await Promise.all(sample.slice(at, at + 4).map(compare));
-  assert(Object.values(counts).every((count) => count >= 3), JSON.stringify(counts));
+  assert(Object.values(counts).every((count) => count >= sample.length / 44), JSON.stringify(counts));
   assert.deepEqual(conclaveJson("policy", "who", "prod/db").Principals.map((one) => one.Name), [...shown.keys()]);
 
   await page.getByRole("textbox").fill("");
