@@ -12,12 +12,12 @@ use crate::test::{self, Compiler, TestArgs};
 const CARGO_DENY: &str = "0.19.0";
 const CARGO_MACHETE: &str = "0.9.1";
 
-/// Runs all of it. Clippy builds the tests, and the other gates run while the tests leave processors idle.
+/// Runs all of it. The build runs clippy and rustdoc. The other gates run while the tests leave processors idle.
 pub(crate) fn run() -> Result<()> {
     let target = target()?;
     let before = changes()?;
 
-    let tests = test::build(TestArgs::default(), Compiler::Clippy)?;
+    let tests = test::build(TestArgs::default(), Compiler::Linters)?;
     let (tested, gated) = both(|| tests.run(), || gates(&target));
     match (tested, gated) {
         (Err(tested), Err(gated)) => bail!("{tested:#}\nand {gated:#}"),
@@ -29,19 +29,11 @@ pub(crate) fn run() -> Result<()> {
     say("ci: all passed")
 }
 
-/// Runs the gates in the background. The documentation comes last: a test step that has not begun would wait for its
-/// lock of `target/`.
+/// Runs the gates in the background.
 fn gates(target: &Path) -> Result<()> {
     Step::cargo("format").args(["fmt", "--all", "--check"]).run_in_background()?;
     unused_dependencies(target)?;
-    denied_dependencies(target)?;
-    let features = test::FEATURES.join(",");
-    // With the examples, all crates have the features of the tests, so no macro or build script is built again.
-    Step::cargo("documentation")
-        .args(["doc", "--workspace", "--locked", "--no-deps", "--document-private-items"])
-        .args(["--lib", "--bins", "--examples", "--features", &features])
-        .env("RUSTDOCFLAGS", "--deny warnings")
-        .run_in_background()
+    denied_dependencies(target)
 }
 
 fn unused_dependencies(target: &Path) -> Result<()> {

@@ -7,7 +7,7 @@ use anyhow::{Result, anyhow, bail};
 use clap::Args;
 
 use crate::provision;
-use crate::step::{Step, both, exists, say, target};
+use crate::step::{Step, both, exists, root, say, target};
 
 /// Switches on the tests of whole clusters; without it they show as ignored.
 const CLUSTERS: &str = "tests/clusters";
@@ -59,7 +59,7 @@ const MARIADB: &str = "rotators/real-mariadb";
 const MYSQL: &str = "rotators/real-mysql";
 const MONGODB: &str = "rotators/real-mongodb";
 /// All of these features.
-pub(crate) const FEATURES: [&str; 7] = [CLUSTERS, SOFTHSM, POSTGRES, PGBOUNCER, MARIADB, MYSQL, MONGODB];
+const FEATURES: [&str; 7] = [CLUSTERS, SOFTHSM, POSTGRES, PGBOUNCER, MARIADB, MYSQL, MONGODB];
 /// The variable that chooses versions of databases: `newest`, or `all`.
 const DATABASES: &str = "CONCLAVE_TEST_DATABASES";
 /// The tests of clusters that rotate passwords there.
@@ -108,9 +108,8 @@ pub(crate) struct TestArgs {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Compiler {
     Rustc,
-    /// Clippy is rustc with more lints, and each warning ends the build. A separate `cargo clippy` would check the
-    /// types of all crates a second time, which is half of the build.
-    Clippy,
+    /// The script `.ci/compiler`, which runs clippy and rustdoc.
+    Linters,
 }
 
 impl Compiler {
@@ -118,7 +117,7 @@ impl Compiler {
     fn to(self, step: Step) -> Step {
         match self {
             Self::Rustc => step,
-            Self::Clippy => step.env("RUSTC_WORKSPACE_WRAPPER", "clippy-driver").env("CLIPPY_ARGS", "--deny=warnings"),
+            Self::Linters => step.env("RUSTC_WORKSPACE_WRAPPER", root().join(".ci/compiler")),
         }
     }
 }
@@ -326,8 +325,8 @@ pub(crate) fn build(args: TestArgs, compiler: Compiler) -> Result<Built> {
         compiler.to(step).args(["--features", &features]).run()
     };
     // If everything can be installed, the features are known beforehand, and the build need not wait for downloads.
-    // Clippy has to see the code of all features in any case.
-    let needs_all = compiler == Compiler::Clippy || !args.skip_missing && exists("micromamba", "--version");
+    // Linters have to see the code of all features in any case.
+    let needs_all = compiler == Compiler::Linters || !args.skip_missing && exists("micromamba", "--version");
     let (built, provided) =
         both(|| needs_all.then(|| build(FEATURES.join(","))), || Provided::find(&target, args.skip_missing));
     let provided = provided?;
