@@ -193,7 +193,7 @@ impl NodeTrail {
         }
         committer.flush().durable().await.map_err(io::Error::other)?;
         let inner = Arc::clone(&self.inner);
-        tokio::task::spawn_blocking(move || inner.archive_all()).await.map_err(io::Error::other)?
+        tasks::blocking(move || inner.archive_all()).await.map_err(io::Error::other)?
     }
 
     /// The end of all records that were added before, also of those whose tickets were dropped.
@@ -381,7 +381,7 @@ impl Trail for NodeTrail {
                 let _turn = turn;
                 inner.find(&search)
             };
-            let found = tokio::task::spawn_blocking(find).await;
+            let found = tasks::blocking(find).await;
             found.unwrap_or_else(|_| Err(Unavailable("the search was cut off".to_owned())))
         })
     }

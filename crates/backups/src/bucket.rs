@@ -237,7 +237,7 @@ impl Bucket {
         let mut answer =
             self.ask(Call { method: Method::GET, object: Some(&object), query: &[], body: Bytes::new() }).await?;
         let (taken, pieces) = mpsc::channel(4);
-        tokio::spawn(async move {
+        tasks::spawn(async move {
             loop {
                 let next = match timeout(READ_TIMEOUT, answer.next()).await {
                     Ok(Ok(Some(piece))) => Ok(piece),

@@ -225,6 +225,6 @@ pub(crate) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, PlaceError> + Send + 'static,
 ) -> Result<T, PlaceError> {
     // The runtime ends, or the work has panicked.
-    let ended = |error: tokio::task::JoinError| PlaceError::Pieces(error.to_string());
-    tokio::task::spawn_blocking(work).await.map_err(ended)?
+    let ended = |error: tasks::Unfinished| PlaceError::Pieces(error.to_string());
+    tasks::blocking(work).await.map_err(ended)?
 }

@@ -87,7 +87,7 @@ impl Remembered {
         // A large state is dropped outside of the lock.
         let _before = lock(&self.0).replace((full, until));
         let remembered = Arc::downgrade(&self.0);
-        tokio::spawn(async move {
+        tasks::spawn(async move {
             tokio::time::sleep(time).await;
             let Some(remembered) = remembered.upgrade() else { return };
             let _ended = lock(&remembered).take_if(|(_, kept_until)| *kept_until == until);
@@ -202,13 +202,13 @@ impl Inner {
         let full = since.clone().unwrap_or_else(|| FullBackup { index: head.last.index, state: state.clone() });
         self.remembered.keep(full, Duration::from_millis(remember_ms));
         let (barrier, custody, at) = (self.barrier.clone(), self.custody.clone(), self.clock.now());
-        let begun = tokio::task::spawn_blocking(move || {
+        let begun = tasks::blocking(move || {
             let keyring = keyring_of(&state, &*custody)?;
             BackupWriter::begin(&barrier, keyring, head, &state, since.as_ref(), at).map_err(io::Error::other)
         });
         let writer = begun.await.map_err(io::Error::other).flatten().map_err(|error| ended(&error))?;
         let (made, pieces) = mpsc::channel(PIECES_AHEAD);
-        tokio::spawn(async move {
+        tasks::spawn(async move {
             let _turn = turn;
             make(writer, made).await;
         });
@@ -226,7 +226,7 @@ fn keyring_of(state: &State, custody: &dyn Custody) -> io::Result<Keyring> {
 /// Makes pieces for as long as they are taken. A `None` follows the last one.
 async fn make(mut pieces: impl Iterator<Item = Vec<u8>> + Send + 'static, made: mpsc::Sender<Option<Bytes>>) {
     loop {
-        let next = tokio::task::spawn_blocking(move || (pieces.next(), pieces)).await;
+        let next = tasks::blocking(move || (pieces.next(), pieces)).await;
         // The reader sees that there is no end.
         let Ok((piece, rest)) = next else { return };
         pieces = rest;

@@ -168,7 +168,7 @@ fn answer(publisher: &Publisher, round: Round, waiters: Vec<Waiter>) {
     }
     // The next round does not wait for this one's entries to be applied.
     let publisher = publisher.clone();
-    tokio::spawn(async move {
+    tasks::spawn(async move {
         let applied = tokio::time::timeout(limits::REQUEST_DEADLINE, publisher.applied_at_least(index));
         let Ok(Some(state)) = applied.await else { return };
         for read in reads {

@@ -417,7 +417,7 @@ impl Inner {
         let is_behind = registered.is_some_and(|boot| self.peers.boots.own.load().report.boots.first() != boot);
         if raise || is_behind {
             let peers = self.peers.clone();
-            let written = tokio::task::spawn_blocking(move || {
+            let written = tasks::blocking(move || {
                 peers.boots.write(|dir| {
                     registered.map_or(Ok(()), |boot| dir.registered(boot))?;
                     if raise { dir.raise() } else { Ok(()) }
@@ -463,7 +463,7 @@ impl Inner {
             Some(Expelled::Removed | Expelled::OtherData) | None => return,
         };
         let peers = self.peers.clone();
-        let condemned = tokio::task::spawn_blocking(move || peers.boots.write(|dir| dir.condemn(why))).await;
+        let condemned = tasks::blocking(move || peers.boots.write(|dir| dir.condemn(why))).await;
         if !matches!(condemned, Ok(Ok(()))) {
             tracing::warn!("it could not be written down that the data directory must not be used any more");
         }

@@ -146,7 +146,7 @@ impl Checkpoints {
         write: impl FnOnce() -> Result<T, StateStoreError> + Send + 'static,
     ) -> io::Result<T> {
         let custody = self.custody.clone();
-        let written = tokio::task::spawn_blocking(move || {
+        let written = tasks::blocking(move || {
             custody.seals_checkpoint()?;
             let written = write().map_err(io::Error::other)?;
             if let Err(error) = custody.seals_checkpoint() {

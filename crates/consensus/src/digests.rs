@@ -67,7 +67,7 @@ impl Digests {
     /// Computes the digest that is due, if there is one.
     async fn compute(&self) {
         let Some((index, state)) = lock(&self.due).take() else { return };
-        if let Ok(digest) = tokio::task::spawn_blocking(move || storage::digest(&state)).await {
+        if let Ok(digest) = tasks::blocking(move || storage::digest(&state)).await {
             *lock(&self.last) = Some(HourlyDigest { index, digest });
         }
     }

@@ -77,7 +77,7 @@ pub(crate) async fn run(inner: Weak<Inner>, mut queue: Queue) {
             continue;
         }
         let Some(inner) = inner.upgrade() else { return };
-        tokio::spawn(async move {
+        tasks::spawn(async move {
             let (proposals, waiting) = batch.into_iter().map(|w| (w.proposal, w.attempt)).unzip();
             inner.forward_all(proposals, waiting).await;
             drop(call);

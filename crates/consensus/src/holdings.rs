@@ -109,7 +109,7 @@ impl Inner {
         let is_receiving = self.receiving.try_lock().is_err();
         let (applied, barrier) = (self.publisher.current().applied_index, self.barrier.clone());
         let custody = self.custody.clone();
-        let looked = tokio::task::spawn_blocking(move || {
+        let looked = tasks::blocking(move || {
             // First of all: what is sealed later is under this term or a newer one.
             let active_term = barrier.active_term();
             let StateHoldings { oldest_term, from } = checkpoints.holdings();
@@ -143,7 +143,7 @@ impl Inner {
         let last = || self.log.state().last.map_or(0, |last| last.index);
         // Entries that are appended from here on may be in another file than the ones that have to go.
         let must_go = last();
-        tokio::task::spawn_blocking(move || log.roll()).await.map_err(io::Error::other).flatten()?;
+        tasks::blocking(move || log.roll()).await.map_err(io::Error::other).flatten()?;
         // The file goes as a whole, so the checkpoint has to hold what came into it meanwhile, too.
         self.publisher.applied_at_least(last()).await.ok_or(CheckpointError::Stopping)?;
         let checkpoint = self.checkpoint_now().await?;

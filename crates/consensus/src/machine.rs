@@ -226,14 +226,14 @@ impl StateMachine {
     /// Writes the level of a state down, off the runtime's threads: it is synced.
     async fn note_level(&self, level: Level) -> io::Result<()> {
         let known = self.level.clone();
-        tokio::task::spawn_blocking(move || known.note(level)).await.map_err(io::Error::other)?
+        tasks::blocking(move || known.note(level)).await.map_err(io::Error::other)?
     }
 
     /// Keeps the keyring of a state, off the runtime's threads: it is synced.
     async fn keep(&self, state: &State) -> io::Result<()> {
         let Some(keyring) = state.keyring().cloned() else { return Ok(()) };
         let custody = self.custody.clone();
-        tokio::task::spawn_blocking(move || custody.keep(&keyring)).await.map_err(io::Error::other)?
+        tasks::blocking(move || custody.keep(&keyring)).await.map_err(io::Error::other)?
     }
 
     /// The state with the place in the log that it is of.

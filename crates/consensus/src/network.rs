@@ -535,7 +535,7 @@ impl Parts {
     /// thread, heartbeats least of all: they are made on another one, some ahead of the peer.
     fn made_ahead(self) -> impl Stream<Item = pb::SnapshotRequest> + Send + 'static {
         let (made, parts) = mpsc::channel(SNAPSHOT_CHUNKS_AHEAD);
-        tokio::task::spawn_blocking(move || {
+        tasks::blocking(move || {
             for part in self {
                 if made.blocking_send(part).is_err() {
                     // The transfer has ended early.

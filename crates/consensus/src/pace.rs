@@ -15,6 +15,7 @@ use std::ops::{Add, AddAssign, Sub, SubAssign};
 use std::sync::{LazyLock, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
+use futures_util::future::BoxFuture;
 use openraft::{AsyncRuntime, OptionalSend, TokioRuntime};
 
 /// The slowest pace. It bounds the time to elect a new leader.
@@ -136,6 +137,8 @@ impl AsyncRuntime for Paced {
         T: Future + OptionalSend + 'static,
         T::Output: OptionalSend + 'static,
     {
+        // In a box, as in the crate `tasks`.
+        let future: BoxFuture<'static, T::Output> = Box::pin(future);
         TokioRuntime::spawn(future)
     }
 

@@ -195,9 +195,9 @@ impl Inner {
             answer = &mut answer => answer,
             Some(true) = async { look.await.ok()?; follows.await.ok() } => {
                 // openraft keeps its own answer until the disk has caught up.
-                tokio::spawn(async move {
+                tasks::spawn(async move {
                     let _until_then = early;
-                    answer.await
+                    let _unheard = answer.await;
                 });
                 Ok(AppendResponse::Success)
             }
@@ -479,7 +479,7 @@ impl Raft for PeerService {
         let sender = self.member(&request)?;
         tracing::warn!(%sender, "the node is asked to seal itself");
         let custody = self.inner.custody.clone();
-        tokio::task::spawn_blocking(move || custody.seal()).await.map_err(fatal)?.map_err(fatal)?;
+        tasks::blocking(move || custody.seal()).await.map_err(fatal)?.map_err(fatal)?;
         Ok(self.answer(pb::LocalSealResponse {}))
     }
 
@@ -531,7 +531,7 @@ impl PeerService {
             return Err(Status::permission_denied("not a member"));
         }
         let (custody, address) = (self.inner.custody.clone(), connection.peer_addr);
-        let recorded = tokio::task::spawn_blocking(move || custody.record_transfer(asking, address));
+        let recorded = tasks::blocking(move || custody.record_transfer(asking, address));
         if !recorded.await.map_err(fatal)?.map_err(fatal)? {
             return Err(Status::resource_exhausted("the node has been given the terms too often"));
         }
@@ -550,7 +550,7 @@ impl PeerService {
             return Ok(());
         }
         let (custody, keyring) = (self.inner.custody.clone(), wire::keyring_from(keyring));
-        let kept = tokio::task::spawn_blocking(move || custody.keep(&keyring));
+        let kept = tasks::blocking(move || custody.keep(&keyring));
         kept.await.map_err(fatal)?.map_err(receive_failed)
     }
 
@@ -567,7 +567,7 @@ impl PeerService {
                 }
                 pb::snapshot_request::Part::Vote(_) => return Err(Malformed("with two votes in a snapshot").into()),
             };
-            let pushed = tokio::task::spawn_blocking(move || receiver.push(&chunk).map(|()| receiver));
+            let pushed = tasks::blocking(move || receiver.push(&chunk).map(|()| receiver));
             receiver = pushed.await.map_err(fatal)?.map_err(|error| {
                 if let SnapshotError::Level(unknown) = error {
                     self.inner.level.refuse(unknown);
@@ -575,7 +575,7 @@ impl PeerService {
                 receive_failed(error)
             })?;
         }
-        let received = tokio::task::spawn_blocking(move || receiver.finish());
+        let received = tasks::blocking(move || receiver.finish());
         let received = received.await.map_err(fatal)?.map_err(receive_failed)?;
         let meta = meta_of(&received.head).map_err(receive_failed)?;
         Ok(Snapshot { meta, snapshot: Box::new(received.state) })

@@ -154,7 +154,7 @@ impl Replica {
     /// # Errors
     /// [`StartError`] names the part that refused.
     pub async fn start(config: ReplicaConfig, tuning: Tuning) -> Result<Self, StartError> {
-        let opened = tokio::task::spawn_blocking({
+        let opened = tasks::blocking({
             let (data_dir, cluster, node, barrier, levels) =
                 (config.data_dir.clone(), config.cluster, config.node, config.barrier.clone(), config.levels);
             move || Stores::open(&data_dir, cluster, node, barrier, levels, tuning.log)
@@ -251,22 +251,22 @@ impl Replica {
             rival: Mutex::default(),
             lived_until,
         });
-        tokio::spawn(status::log_changes(inner.server.clone()));
-        tokio::spawn(forward::run(Arc::downgrade(&inner), queue));
-        tokio::spawn(barrier::run_rounds(Arc::downgrade(&inner), waiting));
-        tokio::spawn(checkpoint::run(Arc::downgrade(&inner)));
-        tokio::spawn(standing::run(Arc::downgrade(&inner)));
-        tokio::spawn(purge::run(Arc::downgrade(&inner)));
-        tokio::spawn(forget::run(Arc::downgrade(&inner)));
-        tokio::spawn(boots::run(Arc::downgrade(&inner)));
-        tokio::spawn(notice_catching_up(Arc::downgrade(&inner)));
-        tokio::spawn(quorum::watch(Arc::downgrade(&inner)));
-        tokio::spawn(round_trips::run(Arc::downgrade(&inner)));
-        tokio::spawn(upgrade::run(Arc::downgrade(&inner)));
-        tokio::spawn(digests::run(Arc::downgrade(&inner), inner.publisher.digests.clone()));
-        tokio::spawn(trail::lead_with_trail(Arc::downgrade(&inner)));
-        tokio::spawn(former::run(Arc::downgrade(&inner)));
-        tokio::spawn(peer_trust::run(Arc::downgrade(&inner)));
+        tasks::spawn(status::log_changes(inner.server.clone()));
+        tasks::spawn(forward::run(Arc::downgrade(&inner), queue));
+        tasks::spawn(barrier::run_rounds(Arc::downgrade(&inner), waiting));
+        tasks::spawn(checkpoint::run(Arc::downgrade(&inner)));
+        tasks::spawn(standing::run(Arc::downgrade(&inner)));
+        tasks::spawn(purge::run(Arc::downgrade(&inner)));
+        tasks::spawn(forget::run(Arc::downgrade(&inner)));
+        tasks::spawn(boots::run(Arc::downgrade(&inner)));
+        tasks::spawn(notice_catching_up(Arc::downgrade(&inner)));
+        tasks::spawn(quorum::watch(Arc::downgrade(&inner)));
+        tasks::spawn(round_trips::run(Arc::downgrade(&inner)));
+        tasks::spawn(upgrade::run(Arc::downgrade(&inner)));
+        tasks::spawn(digests::run(Arc::downgrade(&inner), inner.publisher.digests.clone()));
+        tasks::spawn(trail::lead_with_trail(Arc::downgrade(&inner)));
+        tasks::spawn(former::run(Arc::downgrade(&inner)));
+        tasks::spawn(peer_trust::run(Arc::downgrade(&inner)));
         Ok(Self { inner })
     }
 

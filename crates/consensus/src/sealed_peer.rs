@@ -93,7 +93,7 @@ impl Raft for SealedPeer {
     /// Marks the node as sealed by an operator; it is sealed already.
     async fn local_seal(&self, _: Request<pb::LocalSealRequest>) -> Result<Response<pb::LocalSealResponse>, Status> {
         let mark = self.mark.clone();
-        let marked = tokio::task::spawn_blocking(move || mark()).await.map_err(io::Error::other);
+        let marked = tasks::blocking(move || mark()).await.map_err(io::Error::other);
         marked.flatten().map_err(|error| Status::internal(format!("the seal cannot be kept: {error}")))?;
         Ok(Response::new(pb::LocalSealResponse {}))
     }

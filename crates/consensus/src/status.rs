@@ -149,7 +149,7 @@ impl Replica {
         });
         let mut nodes = join_all(others).await;
         let custody = self.inner.custody.clone();
-        let own = tokio::task::spawn_blocking(move || custody.seal()).await.map_err(io::Error::other).flatten();
+        let own = tasks::blocking(move || custody.seal()).await.map_err(io::Error::other).flatten();
         nodes.push((self.id(), own.map_err(|error| error.to_string())));
         nodes.sort_by_key(|(id, _)| *id);
         nodes
@@ -239,7 +239,7 @@ impl Inner {
     pub(crate) async fn digest(&self) -> (u64, [u8; 32]) {
         let published = self.publisher.current();
         let index = published.applied_index;
-        let digest = tokio::task::spawn_blocking(move || storage::digest(&published.state)).await;
+        let digest = tasks::blocking(move || storage::digest(&published.state)).await;
         // The task does not panic. It is cut off when the runtime ends, and then the answer is not needed.
         (index, digest.unwrap_or_default())
     }

@@ -208,7 +208,7 @@ impl Inner {
     pub(crate) async fn verify_trail(&self) -> io::Result<Vec<TrailChain>> {
         let source = self.trail.get().cloned().ok_or_else(|| io::Error::other(NOT_OPEN))?;
         let published = self.publisher.current();
-        tokio::task::spawn_blocking(move || source.verify(&published.state)).await.map_err(io::Error::other)?
+        tasks::blocking(move || source.verify(&published.state)).await.map_err(io::Error::other)?
     }
 
     /// Answers a member that copies the trail.
@@ -217,7 +217,7 @@ impl Inner {
             return Err(Status::failed_precondition(NOT_OPEN));
         };
         let known = request.known.iter().map(|end| (NodeId(end.node), end.sequence)).collect();
-        let read = tokio::task::spawn_blocking(move || source.parcels_after(&known, request.packed)).await;
+        let read = tasks::blocking(move || source.parcels_after(&known, request.packed)).await;
         let read = read.map_err(io::Error::other).flatten().map_err(|error| Status::aborted(error.to_string()))?;
         let parcel = |TrailParcel { node, first, sealed }| pb::TrailParcel { node: node.0, first, sealed };
         Ok(pb::ReadTrailResponse { parcels: read.into_iter().map(parcel).collect() })

@@ -230,7 +230,7 @@ pub(crate) async fn forget_above(inner: Arc<Inner>, level: Level) -> Result<(), 
                 trail.forget_above(level).await?;
             }
             Box::pin(inner.compact()).await?;
-            let noted = tokio::task::spawn_blocking(move || inner.level.is_free_above(level));
+            let noted = tasks::blocking(move || inner.level.is_free_above(level));
             noted.await.map_err(io::Error::other)??;
         }
         Ok::<(), CompactionError>(())

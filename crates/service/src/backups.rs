@@ -98,7 +98,7 @@ impl Service {
     /// those of the node that are not in its membership.
     pub fn keep_backups(&self, ports: Vec<u16>) {
         self.door.backup_reach.get_or_init(|| Arc::new(self.reach(crate::Destinations::default(), ports)));
-        tokio::spawn(engine::run(Arc::downgrade(&self.door)));
+        tasks::spawn(engine::run(Arc::downgrade(&self.door)));
     }
 
     /// The scheduled backups, as this node's state has them.
@@ -307,7 +307,7 @@ impl Administration for RewrapBackup {
             refused("This cluster has not sealed the backup, or has retired its barrier term.".to_owned())
         })?;
         let (replica, header) = (service.replica().clone(), backup.header().clone());
-        let keyring = tokio::task::spawn_blocking(move || replica.keyring()).await;
+        let keyring = tasks::blocking(move || replica.keyring()).await;
         let keyring = keyring.ok().and_then(Result::ok).ok_or(ErrorCode::InternalService)?;
         header.must_take(&keyring).map_err(|error| refused(format!("{error}.")))?;
         Ok(RewrapBackupOutput { keyring: keyring.encode() })

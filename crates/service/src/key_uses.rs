@@ -60,7 +60,7 @@ impl KeyUses {
         drop(gathered);
         if is_first {
             let gathering = self.clone();
-            tokio::spawn(async move {
+            tasks::spawn(async move {
                 tokio::time::sleep(GATHER).await;
                 gathering.propose().await;
             });

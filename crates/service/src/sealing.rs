@@ -332,7 +332,7 @@ impl Providers {
         work: impl FnOnce(&dyn KeyCustody) -> Result<T, String> + Send + 'static,
     ) -> Result<T, ApiError> {
         let (custody, turn) = (self.custody.clone(), self.turn.clone().lock_owned().await);
-        let done = tokio::task::spawn_blocking(move || {
+        let done = tasks::blocking(move || {
             let begun = Instant::now();
             let done = work(&*custody);
             if done.is_err() {
@@ -370,7 +370,7 @@ impl Administration for DescribeSeal {
     ) -> Result<SealStatusOutput, ApiError> {
         let custody = service.providers.custody.clone();
         // The status asks no provider, so it needs no turn.
-        let status = tokio::task::spawn_blocking(move || custody.status()).await;
+        let status = tasks::blocking(move || custody.status()).await;
         let status = status.map_err(|_| ErrorCode::InternalService)?;
         let members = service.replica().members().into_iter().map(|(id, member)| (id, member.client_address));
         Ok(SealStatusOutput { node: service.replica().id(), status, members: members.collect() })

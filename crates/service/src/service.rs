@@ -60,8 +60,8 @@ impl Service {
                 door.recording.purged(purged);
             }
         });
-        tokio::spawn(crate::record::keep(Arc::downgrade(&door)));
-        tokio::spawn(crate::keys::work::run(Arc::downgrade(&door)));
+        tasks::spawn(crate::record::keep(Arc::downgrade(&door)));
+        tasks::spawn(crate::keys::work::run(Arc::downgrade(&door)));
         Self { door, intake: Intake::default(), providers: Providers::new(custody) }
     }
 
@@ -89,7 +89,7 @@ impl Service {
         }
         let callees = self.reach(settings.destinations.clone(), settings.ports.clone());
         self.door.functions.call_only(Arc::new(callees));
-        tokio::spawn(crate::rotations::run(Arc::downgrade(&self.door), settings));
+        tasks::spawn(crate::rotations::run(Arc::downgrade(&self.door), settings));
     }
 
     /// The rotations that this node has seen through.

@@ -110,7 +110,7 @@ impl Service {
         grace: Option<Duration>,
     ) -> Arc<TermsHealth> {
         let health = Arc::<TermsHealth>::default();
-        tokio::spawn(run(Arc::downgrade(&self.door), Turns::new(keeper, bounds, grace, health.clone())));
+        tasks::spawn(run(Arc::downgrade(&self.door), Turns::new(keeper, bounds, grace, health.clone())));
         health
     }
 }
@@ -285,7 +285,7 @@ impl Turns {
         work: impl FnOnce(&dyn TermKeeper) -> Result<T, String> + Send + 'static,
     ) -> Result<T, String> {
         let keeper = self.keeper.clone();
-        tokio::task::spawn_blocking(move || work(&*keeper)).await.map_err(|error| error.to_string())?
+        tasks::blocking(move || work(&*keeper)).await.map_err(|error| error.to_string())?
     }
 }
 

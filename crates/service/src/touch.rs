@@ -72,7 +72,7 @@ impl Touches {
         let over = rounds.next.get_or_insert_with(|| Batch::new(&read)).add(&read)?;
         if rounds.under_way.is_none() {
             rounds.under_way = rounds.next.take();
-            tokio::spawn(self.clone().run());
+            tasks::spawn(self.clone().run());
         }
         Some(over)
     }

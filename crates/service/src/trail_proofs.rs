@@ -100,7 +100,7 @@ impl Administration for ListTrailAnchors {
     ) -> Result<TrailAnchorsOutput, ApiError> {
         let replica = service.replica().clone();
         // After a year there are a thousand signatures to make.
-        let lines = tokio::task::spawn_blocking(move || signed_anchors(&replica)).await;
+        let lines = tasks::blocking(move || signed_anchors(&replica)).await;
         Ok(TrailAnchorsOutput { lines: lines.map_err(|_| ErrorCode::InternalService)? })
     }
 }

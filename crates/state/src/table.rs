@@ -5,9 +5,9 @@
 //! states, loading and the invariants.
 
 use std::borrow::Borrow;
+use std::fmt;
 use std::ops::Deref;
 use std::sync::Arc;
-use std::{fmt, iter};
 
 use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
@@ -121,17 +121,15 @@ impl<R: Stored> Rows<R> for Table<R> {
         if R::IN_ORDER {
             return Box::new(self.0.clone().into_iter().map(|(_, record)| named(&record)));
         }
-        let mut records: Vec<_> = self.values().map(named).collect();
-        records.sort_unstable_by_key(|(key, _)| *key);
-        Box::new(records.into_iter())
+        sorted(self.values().map(named).collect())
     }
 
     fn changes_since<'a>(&'a self, earlier: &'a Self) -> Each<'a, Change> {
-        Box::new(earlier.diff(self).flat_map(|item| match item {
-            DiffItem::Add(_, new) => changes(None, Some(named(new))),
-            DiffItem::Update { old: (_, old), new: (_, new) } => changes(Some(key_of(old)), Some(named(new))),
-            DiffItem::Remove(_, old) => changes(Some(key_of(old)), None),
-        }))
+        changes(Box::new(earlier.diff(self).map(|item| match item {
+            DiffItem::Add(_, new) => (None, Some(named(new))),
+            DiffItem::Update { old: (_, old), new: (_, new) } => (Some(key_of(old)), Some(named(new))),
+            DiffItem::Remove(_, old) => (Some(key_of(old)), None),
+        })))
     }
 
     fn above(&self, level: Level) -> Vec<RecordKey> {
@@ -154,10 +152,8 @@ impl<R: Stored> Rows<R> for Option<Arc<R>> {
     }
 
     fn changes_since<'a>(&'a self, earlier: &'a Self) -> Each<'a, Change> {
-        if self == earlier {
-            return Box::new(iter::empty());
-        }
-        Box::new(changes(earlier.as_ref().map(key_of), self.as_ref().map(named)))
+        let step = (self != earlier).then(|| (earlier.as_ref().map(key_of), self.as_ref().map(named)));
+        changes(Box::new(step.into_iter()))
     }
 
     fn above(&self, level: Level) -> Vec<RecordKey> {
@@ -185,10 +181,20 @@ fn check<R: Stored>(record: &Arc<R>, state: &State) -> Result<(), BrokenInvarian
     record.check(state).map_err(|why| BrokenInvariant { key: key_of(record), why })
 }
 
-/// The changes from one record to the next under the same key of the table. The next one may have another number.
-fn changes(old: Option<RecordKey>, new: Option<(RecordKey, Record)>) -> impl Iterator<Item = Change> + Send {
-    let is_same = old.is_some() && old == new.as_ref().map(|(key, _)| *key);
-    let gone = old.filter(|_| !is_same).map(Change::Remove);
-    let put = new.map(|(key, record)| if is_same { Change::Update(key, record) } else { Change::Add(key, record) });
-    gone.into_iter().chain(put)
+fn sorted(mut records: Vec<(RecordKey, Record)>) -> Each<'static, (RecordKey, Record)> {
+    records.sort_unstable_by_key(|(key, _)| *key);
+    Box::new(records.into_iter())
+}
+
+/// The old record and the new one under the same key of a table. The new one may have another number.
+type Step = (Option<RecordKey>, Option<(RecordKey, Record)>);
+
+/// The changes that make the steps.
+fn changes(steps: Each<'_, Step>) -> Each<'_, Change> {
+    Box::new(steps.flat_map(|(old, new)| {
+        let is_same = old.is_some() && old == new.as_ref().map(|(key, _)| *key);
+        let gone = old.filter(|_| !is_same).map(Change::Remove);
+        let put = new.map(|(key, record)| if is_same { Change::Update(key, record) } else { Change::Add(key, record) });
+        gone.into_iter().chain(put)
+    }))
 }

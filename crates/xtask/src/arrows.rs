@@ -8,7 +8,7 @@ use cargo_metadata::{DependencyKind, Metadata, MetadataCommand, Package};
 
 use crate::step::root;
 
-/// The crates that each crate may use. `types` may be used everywhere; crates of [`FREE`] may use everything.
+/// The crates that each crate may use. `types` and `tasks` may be used everywhere; crates of [`FREE`] may use everything.
 const TABLE: &[(&str, &[&str])] = &[
     ("types", &[]),
     ("api", &[]),
@@ -46,6 +46,7 @@ const TABLE: &[(&str, &[&str])] = &[
     ("aws", &["api", "audit", "service", "proto", "net"]),
     ("difference", &[]),
     ("runtime", &[]),
+    ("tasks", &[]),
     ("console", &["api", "service", "net", "difference"]),
     ("client", &["proto"]),
     ("cli", &["policy", "state", "key-service", "audit", "proto", "net", "storage", "client", "backups", "difference"]),
@@ -87,7 +88,7 @@ fn every_arrow_between_our_crates_is_in_the_table() {
             continue;
         };
         for other in named(package).filter(|other| ours.contains(other)) {
-            if other != "types" && !may_use.contains(&other) {
+            if !["types", "tasks"].contains(&other) && !may_use.contains(&other) {
                 wrong.push(format!("{name} -> {other}"));
             }
         }

@@ -168,7 +168,7 @@ impl Service {
         let (barrier, caller_waits) = (self.door.shared_barrier(), Arc::new(()));
         let (waits, namespace, id) =
             (Arc::downgrade(&caller_waits), search.namespace.clone(), search.target.id.clone());
-        let found = tokio::task::spawn_blocking(move || {
+        let found = tasks::blocking(move || {
             let _turn = turn;
             find(file, &barrier, |secret| secret.namespace == namespace && is_named(secret, &id), &waits)
         });

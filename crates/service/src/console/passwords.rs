@@ -146,7 +146,7 @@ impl Hashing {
         let _place = self.places.try_acquire().map_err(busy)?;
         let turn = self.running.clone().acquire_owned().await.map_err(|_| ErrorCode::InternalService)?;
         // The turn lasts as long as the work, also if the caller has gone.
-        let done = tokio::task::spawn_blocking(move || (work(), turn).0).await;
+        let done = tasks::blocking(move || (work(), turn).0).await;
         done.map_err(|_| ErrorCode::InternalService.into())
     }
 

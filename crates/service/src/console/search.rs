@@ -99,7 +99,7 @@ impl Read for SearchSecrets {
         }
         let turn = tokio::time::timeout_at(view.deadline.into(), TURN.acquire()).await;
         let turn = turn.map_err(|_| ApiError::new(ErrorCode::Throttling, "The node is busy with other searches."))?;
-        let found = tokio::task::spawn_blocking(move || (search.find(&state, &home, now), turn).0).await;
+        let found = tasks::blocking(move || (search.find(&state, &home, now), turn).0).await;
         found.map_err(|_| ErrorCode::InternalService.into())
     }
 }

@@ -107,7 +107,7 @@ impl Work {
         let published = door.replicated.local_state();
         let (first, planner, planned_on) = (self.next_replica, door.clone(), published.clone());
         let plan = move || plan(&planned_on.state, planner.clock.now(), planner.vault(), planner.barrier(), first);
-        let Ok(planned) = tokio::task::spawn_blocking(plan).await else { return Turn::Failed };
+        let Ok(planned) = tasks::blocking(plan).await else { return Turn::Failed };
         self.take(planned, &published, door.as_ref()).await
     }
 

@@ -46,7 +46,7 @@ pub(crate) async fn count(door: &Door<impl Replicated>, node: NodeId, end: u64) 
             return;
         }
         let trail = door.recording.trail.clone();
-        let report = match tokio::task::spawn_blocking(move || tally(&trail, &published.state, node, after)).await {
+        let report = match tasks::blocking(move || tally(&trail, &published.state, node, after)).await {
             Ok(Ok(report)) if report.through > after => report,
             Ok(Err(reason)) => {
                 return tracing::warn!(%node, %reason, "requests are not counted: the audit trail cannot be read");

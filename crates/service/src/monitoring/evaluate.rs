@@ -64,7 +64,7 @@ fn is_due(alarm: &Alarm, last: Timestamp, now: Timestamp, have_changed: bool) ->
 async fn take_turn(door: &Door<Replica>, last: Timestamp, now: Timestamp) -> Option<Seen> {
     let published = door.replicated.read_barrier(Instant::now() + limits::REQUEST_DEADLINE).await.ok()?;
     let alarms = published.state.monitoring().clone();
-    let changes = tokio::task::spawn_blocking(move || changes(&published.state, last, now)).await.ok()?;
+    let changes = tasks::blocking(move || changes(&published.state, last, now)).await.ok()?;
     let proposed = stream::iter(changes).map(|change| propose(door, change)).buffer_unordered(CHANGES_AT_ONCE);
     let are_made: Vec<bool> = proposed.collect().await;
     (!are_made.contains(&false)).then_some(Seen { alarms, at: now })

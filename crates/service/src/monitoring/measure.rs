@@ -44,7 +44,7 @@ pub(super) async fn run(door: Weak<Door<Replica>>, sink_lag: impl Fn() -> u64) {
         if prices.is_some() {
             estimated = now;
         }
-        let changes = tokio::task::spawn_blocking(move || {
+        let changes = tasks::blocking(move || {
             let mut gauges = of_state(&published.state, now);
             if let Some(prices) = prices {
                 gauges.measure("EstimatedCharges", charges(&published.state, &prices, &home.region, now));

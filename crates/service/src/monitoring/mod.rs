@@ -95,11 +95,11 @@ impl Service {
         self.door.monitor.get_or_init(|| Monitor { receivers: receivers.clone(), prices });
         let door = Arc::downgrade(&self.door);
         if !skips_counting {
-            tokio::spawn(count::run(door.clone()));
+            tasks::spawn(count::run(door.clone()));
         }
-        tokio::spawn(measure::run(door.clone(), sink_lag));
-        tokio::spawn(evaluate::run(door.clone()));
-        tokio::spawn(deliver::run(door, receivers));
+        tasks::spawn(measure::run(door.clone(), sink_lag));
+        tasks::spawn(evaluate::run(door.clone()));
+        tasks::spawn(deliver::run(door, receivers));
         Ok(())
     }
 }

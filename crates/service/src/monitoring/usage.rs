@@ -44,7 +44,7 @@ impl Read for GetUsageReport {
         }
         let prices = view.monitor.map(|monitor| monitor.prices.clone()).unwrap_or_default();
         // The report looks at every secret.
-        let made = tokio::task::spawn_blocking(move || {
+        let made = tasks::blocking(move || {
             let only = (!state.is_first_account(account)).then_some(account);
             let report = report(&state, only, month, &by, &prices, now);
             let lines = report.lines.into_iter().map(Listed).collect();

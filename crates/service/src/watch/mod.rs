@@ -360,7 +360,7 @@ async fn prepare<R: Replicated + 'static>(
     let topics = request.topics(&view.namespace);
     let (place, is_first) = door.watchers.join(door.replicated.local_state(), &view.principal, topics)?;
     if is_first {
-        tokio::spawn(follow::follow(door.clone()));
+        tasks::spawn(follow::follow(door.clone()));
     }
     let stage = if is_lost { Stage::Resets } else { Stage::Begins };
     Ok(Begun { request, place, begun_at: view.index(), history: name, stage, known_through })

@@ -125,7 +125,7 @@ impl IdentityProviders {
         if asks {
             let (place, provider, barrier) = (place.clone(), provider.clone(), self.barrier.clone());
             let reach = self.reach();
-            tokio::spawn(async move {
+            tasks::spawn(async move {
                 let calls = Calls::new(&reach, may_be_here).await;
                 place.ask(&provider, &barrier, &calls).await;
             });

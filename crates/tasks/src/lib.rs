@@ -1,0 +1,75 @@
+//! Tasks in the background, and work that blocks a thread.
+//!
+//! Tokio compiles the whole life of a task again for each type of future, and once more for each kind of scheduler. The
+//! functions here put the work into a box first, so that this is done once. The price is one allocation for a task.
+
+use std::any::Any;
+use std::pin::Pin;
+use std::{error, fmt};
+
+use tokio::task::JoinHandle;
+
+/// Runs a task in the background. The task goes on if its handle is dropped.
+pub fn spawn(task: impl Future<Output = ()> + Send + 'static) -> JoinHandle<()> {
+    spawn_boxed(Box::pin(task))
+}
+
+#[inline(never)]
+fn spawn_boxed(task: Pin<Box<dyn Future<Output = ()> + Send>>) -> JoinHandle<()> {
+    tokio::spawn(task)
+}
+
+/// Runs `work` on a thread that may block. The work begins at once, and goes on if the future is dropped.
+///
+/// # Errors
+/// The work has panicked, or the runtime has ended before it began.
+pub fn blocking<T: Send + 'static, W: FnOnce() -> T + Send + 'static>(
+    work: W,
+) -> impl Future<Output = Result<T, Unfinished>> + Send + use<T, W> {
+    let task = blocking_boxed(Box::new(move || Box::new(work())));
+    async move {
+        let result = task.await.ok().and_then(|result| result.downcast().ok());
+        result.map(|result| *result).ok_or(Unfinished)
+    }
+}
+
+type AnyResult = Box<dyn Any + Send>;
+
+#[inline(never)]
+fn blocking_boxed(work: Box<dyn FnOnce() -> AnyResult + Send>) -> JoinHandle<AnyResult> {
+    tokio::task::spawn_blocking(work)
+}
+
+/// The error of blocking work that has no result.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Unfinished;
+
+impl fmt::Display for Unfinished {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a task has panicked or was cancelled")
+    }
+}
+
+impl error::Error for Unfinished {}
+
+#[cfg(test)]
+mod tests {
+    use tokio::sync::oneshot;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn blocking_work_gives_its_result_and_a_panic_is_an_error() {
+        assert_eq!(blocking(|| "done".to_owned()).await, Ok("done".to_owned()));
+        assert_eq!(blocking::<u8, _>(|| panic!("on purpose")).await, Err(Unfinished));
+    }
+
+    #[tokio::test]
+    async fn work_is_done_although_nobody_waits_for_it() {
+        let (of_task, from_task) = oneshot::channel();
+        let (of_thread, from_thread) = oneshot::channel();
+        drop(spawn(async move { of_task.send(1).unwrap() }));
+        drop(blocking(move || of_thread.send(2)));
+        assert_eq!((from_task.await, from_thread.await), (Ok(1), Ok(2)));
+    }
+}
