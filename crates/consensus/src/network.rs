@@ -535,14 +535,14 @@ impl Parts {
     /// thread, heartbeats least of all: they are made on another one, some ahead of the peer.
     fn made_ahead(self) -> impl Stream<Item = pb::SnapshotRequest> + Send + 'static {
         let (made, parts) = mpsc::channel(SNAPSHOT_CHUNKS_AHEAD);
-        tasks::blocking(move || {
+        drop(tasks::blocking(move || {
             for part in self {
                 if made.blocking_send(part).is_err() {
                     // The transfer has ended early.
                     return;
                 }
             }
-        });
+        }));
         stream::unfold(parts, async |mut parts| parts.recv().await.map(|part| (part, parts)))
     }
 }

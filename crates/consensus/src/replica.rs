@@ -160,19 +160,42 @@ impl Replica {
             move || Stores::open(&data_dir, cluster, node, barrier, levels, tuning.log)
         });
         let stores = opened.await.map_err(io::Error::other)??;
-        Self::starting(stores, config, tuning.retention).await
+        Self::start_on(stores, config, tuning.retention).await
     }
 
-    /// The rest of a start in a box, so that Raft and its tasks are compiled here and not where a node is started.
+    /// Starts on stores that are open. The tasks here are seldom busy. The caller's crate compiles them, and in a release
+    /// that is the binary, which is not optimized.
+    pub(crate) async fn start_on(
+        stores: Stores,
+        config: ReplicaConfig,
+        retention: Retention,
+    ) -> Result<Self, StartError> {
+        let Self { inner } = Self::starting(stores, config, retention).await?;
+        tasks::spawn(status::log_changes(inner.server.clone()));
+        tasks::spawn(checkpoint::run(Arc::downgrade(&inner)));
+        tasks::spawn(standing::run(Arc::downgrade(&inner)));
+        tasks::spawn(purge::run(Arc::downgrade(&inner)));
+        tasks::spawn(forget::run(Arc::downgrade(&inner)));
+        tasks::spawn(boots::run(Arc::downgrade(&inner)));
+        tasks::spawn(round_trips::run(Arc::downgrade(&inner)));
+        tasks::spawn(upgrade::run(Arc::downgrade(&inner)));
+        tasks::spawn(digests::run(Arc::downgrade(&inner), inner.publisher.digests.clone()));
+        tasks::spawn(trail::lead_with_trail(Arc::downgrade(&inner)));
+        tasks::spawn(former::run(Arc::downgrade(&inner)));
+        tasks::spawn(peer_trust::run(Arc::downgrade(&inner)));
+        Ok(Self { inner })
+    }
+
+    /// The start of Raft in a box, so that this crate compiles and optimizes Raft and the tasks that requests wait for.
     fn starting(
         stores: Stores,
         config: ReplicaConfig,
         retention: Retention,
     ) -> Pin<Box<dyn Future<Output = Result<Self, StartError>> + Send>> {
-        Box::pin(Self::start_on(stores, config, retention))
+        Box::pin(Self::start_raft(stores, config, retention))
     }
 
-    pub(crate) async fn start_on(
+    async fn start_raft(
         Stores { dir, log, state, loaded }: Stores,
         config: ReplicaConfig,
         retention: Retention,
@@ -251,22 +274,10 @@ impl Replica {
             rival: Mutex::default(),
             lived_until,
         });
-        tasks::spawn(status::log_changes(inner.server.clone()));
         tasks::spawn(forward::run(Arc::downgrade(&inner), queue));
         tasks::spawn(barrier::run_rounds(Arc::downgrade(&inner), waiting));
-        tasks::spawn(checkpoint::run(Arc::downgrade(&inner)));
-        tasks::spawn(standing::run(Arc::downgrade(&inner)));
-        tasks::spawn(purge::run(Arc::downgrade(&inner)));
-        tasks::spawn(forget::run(Arc::downgrade(&inner)));
-        tasks::spawn(boots::run(Arc::downgrade(&inner)));
         tasks::spawn(notice_catching_up(Arc::downgrade(&inner)));
         tasks::spawn(quorum::watch(Arc::downgrade(&inner)));
-        tasks::spawn(round_trips::run(Arc::downgrade(&inner)));
-        tasks::spawn(upgrade::run(Arc::downgrade(&inner)));
-        tasks::spawn(digests::run(Arc::downgrade(&inner), inner.publisher.digests.clone()));
-        tasks::spawn(trail::lead_with_trail(Arc::downgrade(&inner)));
-        tasks::spawn(former::run(Arc::downgrade(&inner)));
-        tasks::spawn(peer_trust::run(Arc::downgrade(&inner)));
         Ok(Self { inner })
     }
 

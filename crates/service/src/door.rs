@@ -34,7 +34,7 @@ use crate::sessions::web_identity::IdentityProviders;
 use crate::shape::SecretTarget;
 use crate::throttle::{ServiceLimits, Throttle, Turn};
 use crate::touch::{FirstRead, Touches};
-use crate::use_cases::Request;
+use crate::use_cases::action_of;
 use crate::vault::Vault;
 use crate::watch::Watchers;
 use crate::work::Work;
@@ -293,7 +293,7 @@ impl<R: Replicated> Door<R> {
 
     /// The record of a request whose input no use case reads.
     fn unread_record<'a>(&'a self, operation: &'static Operation, caller: &'a Caller) -> OpenRecord<'a> {
-        self.open_record(Request::of(operation).action(), caller).of_operation(Some(operation))
+        self.open_record(action_of(operation), caller).of_operation(Some(operation))
     }
 
     /// Runs a reading use case as a test asks for it.

@@ -1,4 +1,8 @@
 //! The service: what fronts call.
+//!
+//! The methods that start the service and its work in the background are `inline` in releases. So the binary compiles
+//! that work, without optimization and in a fifth of the time. The work mostly waits, or calls optimized functions.
+//! Rotations are an exception, since thousands can be due at once.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -16,6 +20,7 @@ use crate::record::Recorder;
 use crate::rotations::{RotationCounts, RotationSettings};
 use crate::sealing::{KeyCustody, Providers};
 use crate::throttle::ServiceLimits;
+use crate::use_cases::Catalog;
 
 /// The clock of this node, for what is not replicated: signature dates and stamps of forged answers.
 pub use consensus::Clock;
@@ -24,6 +29,7 @@ pub use consensus::Clock;
 #[derive(Clone)]
 pub struct Service {
     pub(crate) door: Arc<Door<Replica>>,
+    pub(crate) catalog: Catalog,
     pub(crate) intake: Intake,
     pub(crate) providers: Providers,
 }
@@ -38,6 +44,7 @@ impl Service {
     /// Builds the service over a running replica, and has it work on keys whenever the replica leads. The first of the
     /// regions is the default one.
     #[expect(clippy::too_many_arguments, reason = "it is called once, by what puts a node together")]
+    #[cfg_attr(not(debug_assertions), inline)]
     pub fn new(
         replica: Replica,
         barrier: Arc<Barrier>,
@@ -62,7 +69,7 @@ impl Service {
         });
         tasks::spawn(crate::record::keep(Arc::downgrade(&door)));
         tasks::spawn(crate::keys::work::run(Arc::downgrade(&door)));
-        Self { door, intake: Intake::default(), providers: Providers::new(custody) }
+        Self { door, catalog: Catalog::new(), intake: Intake::default(), providers: Providers::new(custody) }
     }
 
     /// Records that the node seals itself.

@@ -94,6 +94,9 @@ pub trait UseCases: Clone + Send + Sync + 'static {
     /// This node's clock, which signatures are judged by.
     fn now(&self) -> Timestamp;
 
+    /// The operations that can be asked for.
+    fn catalog(&self) -> Catalog;
+
     /// Room for requests that fronts hold; every front takes from it.
     fn intake(&self) -> &Intake;
 
@@ -148,6 +151,10 @@ impl UseCases for Service {
         self.door.clock.now()
     }
 
+    fn catalog(&self) -> Catalog {
+        self.catalog
+    }
+
     fn intake(&self) -> &Intake {
         &self.intake
     }
@@ -157,7 +164,7 @@ impl UseCases for Service {
     }
 
     fn turned_away(&self, request: &TurnedAway<'_>, error: &ApiError) {
-        let action = request.operation.map(|operation| Request::of(operation).action());
+        let action = request.operation.map(action_of);
         self.door.recording.turned_away(request, action, error);
     }
 
@@ -182,6 +189,38 @@ impl UseCases for Service {
     }
 }
 
+/// The use cases of all operations.
+///
+/// Most of a use case is generic or asynchronous code, which is compiled by the crate that first uses it. For the rare
+/// use cases that is the crate which calls [`Self::new`]. In a release it is the binary, which is not optimized.
+#[derive(Clone, Copy, Debug)]
+pub struct Catalog {
+    rare: &'static [Begin; api::OPERATIONS.len()],
+}
+
+impl Catalog {
+    /// The catalog.
+    #[cfg_attr(not(debug_assertions), inline)]
+    #[expect(clippy::new_without_default, reason = "the caller compiles the rare use cases, so it should be seen")]
+    pub const fn new() -> Self {
+        Self { rare: &RARE }
+    }
+
+    /// The request of an operation, without any member.
+    pub fn request(self, operation: &Operation) -> Request {
+        let use_case = match operation.absent {
+            Some(absent) => Box::new(OnAbsent::new(absent)),
+            None => FREQUENT[operation.place].map_or(self.rare[operation.place], |(_, begin)| begin)(),
+        };
+        Request { action: action_of(operation), use_case }
+    }
+}
+
+/// The name of an operation in policies and records.
+pub(crate) fn action_of(operation: &Operation) -> Action {
+    operation.absent.map_or_else(|| ACTIONS[operation.place], |absent| Action::OnAbsent(absent.action))
+}
+
 /// An operation that is to be asked for. A front fills in its input.
 pub struct Request {
     action: Action,
@@ -189,15 +228,6 @@ pub struct Request {
 }
 
 impl Request {
-    /// The operation without any member.
-    pub fn of(operation: &Operation) -> Self {
-        if let Some(absent) = operation.absent {
-            return Self { action: Action::OnAbsent(absent.action), use_case: Box::new(OnAbsent::new(absent)) };
-        }
-        let (action, begin) = USE_CASES[operation.place];
-        Self { action, use_case: begin() }
-    }
-
     /// The operation's name in policies and records.
     pub const fn action(&self) -> Action {
         self.action
@@ -322,10 +352,13 @@ fn apart<I: RequestInput, O: Output + 'static>(way: WayApart<I, O>) -> Box<dyn C
 }
 
 /// The action of an operation, and what makes its use case.
-type Row = (Action, fn() -> Box<dyn Case>);
+type Row = (Action, Begin);
+type Begin = fn() -> Box<dyn Case>;
+/// Something of each operation that `proto/` declares, in the order of [`api::OPERATIONS`].
+type Table<T> = [Option<T>; api::OPERATIONS.len()];
 
-/// Operations that have a way of their own, by their places.
-const APART: [(usize, Row); 11] = [
+/// Frequent operations that have a way of their own.
+const FREQUENT_APART: [(usize, Row); 1] = [
     // Its caller has no credentials.
     (
         AssumeRoleWithWebIdentityInput::OPERATION,
@@ -333,6 +366,10 @@ const APART: [(usize, Row); 11] = [
             apart(|service, caller, input| Box::pin(service.door.assume_role_with_web_identity(caller, input)))
         }),
     ),
+];
+
+/// Rare operations that have a way of their own.
+const RARE_APART: [(usize, Row); 10] = [
     (
         CreateRotatorInput::OPERATION,
         (Action::CreateRotator, || apart(|service, caller, input| Box::pin(service.create_rotator(caller, input)))),
@@ -387,300 +424,336 @@ const APART: [(usize, Row); 11] = [
     ),
 ];
 
-macro_rules! use_cases {
+/// The rows of use cases, with the places of their operations.
+macro_rules! rows {
     ($($way:ident $use_case:ident;)+) => {
-        /// Names of operations in policies, for tests over all of them.
-        #[cfg(test)]
-        pub(crate) const OPERATIONS: &[&str] = &[$(<$use_case as UseCase>::ACTION.name()),+];
-
-        /// The use cases of all operations that `proto/` declares, in the order of [`api::OPERATIONS`].
-        static USE_CASES: [Row; api::OPERATIONS.len()] = {
-            let mut rows = [APART[0].1; api::OPERATIONS.len()];
-            let mut is_served = [false; api::OPERATIONS.len()];
-            let mut at = 0;
-            while at < APART.len() {
-                let (place, row) = APART[at];
-                rows[place] = row;
-                is_served[place] = true;
-                at += 1;
-            }
-            $({
-                let place = <$use_case as UseCase>::Input::OPERATION;
-                rows[place] = (<$use_case as UseCase>::ACTION, || {
-                    Box::new(OfDoor::<$use_case> { asked: Asked::new(Default::default()), way: $way })
-                });
-                is_served[place] = true;
-            })+
-            let mut place = 0;
-            while place < is_served.len() {
-                assert!(is_served[place], "an operation that proto/ declares has no use case");
-                place += 1;
-            }
-            rows
-        };
+        &[$((
+            <$use_case as UseCase>::Input::OPERATION,
+            (<$use_case as UseCase>::ACTION, || {
+                Box::new(OfDoor::<$use_case> { asked: Asked::new(Default::default()), way: $way })
+            }),
+        )),+]
     };
 }
 
+macro_rules! use_cases {
+    (frequent { $($way:ident $frequent:ident;)+ } rare { $($rare_way:ident $rare:ident;)+ }) => {
+        /// Names of operations in policies, for tests over all of them.
+        #[cfg(test)]
+        pub(crate) const OPERATIONS: &[&str] =
+            &[$(<$frequent as UseCase>::ACTION.name(),)+ $(<$rare as UseCase>::ACTION.name()),+];
+
+        const FREQUENT_ROWS: Table<Row> = table([&FREQUENT_APART, rows! { $($way $frequent;)+ }]);
+        const RARE_ROWS: Table<Row> = table([&RARE_APART, rows! { $($rare_way $rare;)+ }]);
+    };
+}
+
+const fn table(lists: [&[(usize, Row)]; 2]) -> Table<Row> {
+    let mut table = [None; api::OPERATIONS.len()];
+    let mut at = 0;
+    while at < lists[0].len() + lists[1].len() {
+        let (place, row) = if at < lists[0].len() { lists[0][at] } else { lists[1][at - lists[0].len()] };
+        table[place] = Some(row);
+        at += 1;
+    }
+    table
+}
+
+/// This crate compiles the frequent use cases, since it has them in a static.
+static FREQUENT: Table<Row> = FREQUENT_ROWS;
+
+/// The rare use cases. The places of the frequent ones are never read.
+const RARE: [Begin; api::OPERATIONS.len()] = {
+    let mut rare = [RARE_APART[0].1.1; api::OPERATIONS.len()];
+    let mut place = 0;
+    while place < rare.len() {
+        if let Some((_, begin)) = RARE_ROWS[place] {
+            rare[place] = begin;
+        }
+        place += 1;
+    }
+    rare
+};
+
+/// The actions of all operations.
+static ACTIONS: [Action; api::OPERATIONS.len()] = {
+    let mut actions = [Action::DescribeCluster; api::OPERATIONS.len()];
+    let mut place = 0;
+    while place < actions.len() {
+        actions[place] = match (FREQUENT_ROWS[place], RARE_ROWS[place]) {
+            (Some((action, _)), None) | (None, Some((action, _))) => action,
+            _ => panic!("an operation that proto/ declares has no use case, or two"),
+        };
+        place += 1;
+    }
+    actions
+};
+
 // Each operation reads, writes or administers nodes, and has its use case. All else about it follows from `proto/`.
 use_cases! {
-    write CreateSecret;
-    read GetSecretValue;
-    read BatchGetSecretValue;
-    write PutSecretValue;
-    read DescribeSecret;
-    read ListSecrets;
-    write DeleteSecret;
-    write UpdateSecret;
-    write UpdateSecretVersionStage;
-    read ListSecretVersionIds;
-    write RestoreSecret;
-    write TagResource;
-    write UntagResource;
-    read GetRandomPassword;
-    write PutResourcePolicy;
-    read GetResourcePolicy;
-    write DeleteResourcePolicy;
-    read ValidateResourcePolicy;
-    read ListResourcePolicies;
-    write ReplicateSecretToRegions;
-    write RemoveRegionsFromReplication;
-    write StopReplicationToReplica;
-    read AssociateCrossAccountReplica;
-    read DisassociateCrossAccountReplica;
-    write RotateSecret;
-    write CancelRotateSecret;
-    read DescribeRotation;
-    write RetryRotation;
-    write RollBackRotation;
-    read ListRotators;
-    write DeleteRotator;
-    write CreateKey;
-    read DescribeKey;
-    read ListKeys;
-    write CreateAlias;
-    write UpdateAlias;
-    write DeleteAlias;
-    read ListAliases;
-    write EnableKey;
-    write DisableKey;
-    write ScheduleKeyDeletion;
-    write CancelKeyDeletion;
-    write EnableKeyRotation;
-    write DisableKeyRotation;
-    read GetKeyRotationStatus;
-    write RotateKeyOnDemand;
-    read ListKeyRotations;
-    read Encrypt;
-    read Decrypt;
-    read ReEncrypt;
-    read GenerateDataKey;
-    read GenerateDataKeyWithoutPlaintext;
-    read GenerateRandom;
-    write PutKeyPolicy;
-    read GetKeyPolicy;
-    read ListKeyPolicies;
-    write CreateGrant;
-    read ListGrants;
-    write RevokeGrant;
-    write RetireGrant;
-    read ListRetirableGrants;
-    write TagKey;
-    write UntagKey;
-    read ListResourceTags;
-    write UpdateKeyDescription;
-    write CreateUser;
-    read GetUser;
-    read ListUsers;
-    write UpdateUser;
-    write DeleteUser;
-    write TagUser;
-    write UntagUser;
-    read ListUserTags;
-    write CreateAccessKey;
-    read ListAccessKeys;
-    write UpdateAccessKey;
-    write DeleteAccessKey;
-    read GetAccessKeyLastUsed;
-    write CreateGroup;
-    read GetGroup;
-    read ListGroups;
-    write UpdateGroup;
-    write DeleteGroup;
-    write AddUserToGroup;
-    write RemoveUserFromGroup;
-    read ListGroupsForUser;
-    write CreateRole;
-    read GetRole;
-    read ListRoles;
-    write UpdateRole;
-    write UpdateRoleDescription;
-    write DeleteRole;
-    write UpdateAssumeRolePolicy;
-    write TagRole;
-    write UntagRole;
-    read ListRoleTags;
-    write PutUserPolicy;
-    read GetUserPolicy;
-    write DeleteUserPolicy;
-    read ListUserPolicies;
-    write PutGroupPolicy;
-    read GetGroupPolicy;
-    write DeleteGroupPolicy;
-    read ListGroupPolicies;
-    write PutRolePolicy;
-    read GetRolePolicy;
-    write DeleteRolePolicy;
-    read ListRolePolicies;
-    write CreatePolicy;
-    read GetPolicy;
-    read ListPolicies;
-    write DeletePolicy;
-    write CreatePolicyVersion;
-    read GetPolicyVersion;
-    read ListPolicyVersions;
-    write DeletePolicyVersion;
-    write SetDefaultPolicyVersion;
-    write TagPolicy;
-    write UntagPolicy;
-    read ListPolicyTags;
-    read ListEntitiesForPolicy;
-    write AttachUserPolicy;
-    write DetachUserPolicy;
-    read ListAttachedUserPolicies;
-    write AttachGroupPolicy;
-    write DetachGroupPolicy;
-    read ListAttachedGroupPolicies;
-    write AttachRolePolicy;
-    write DetachRolePolicy;
-    read ListAttachedRolePolicies;
-    write PutUserPermissionsBoundary;
-    write DeleteUserPermissionsBoundary;
-    write PutRolePermissionsBoundary;
-    write DeleteRolePermissionsBoundary;
-    write BindCertificate;
-    write UnbindCertificate;
-    read ListCertificateBindings;
-    read ExplainDecision;
-    read SimulateCustomPolicy;
-    read SimulatePrincipalPolicy;
-    read GetContextKeysForCustomPolicy;
-    read GetContextKeysForPrincipalPolicy;
-    read GetAccountSummary;
-    administer DescribeCluster;
-    administer CheckpointCluster;
-    administer DigestCluster;
-    administer VerifyTrail;
-    administer ListTrailAnchors;
-    administer AddNode;
-    administer RemoveNode;
-    administer TransferLeader;
-    administer DescribeUpgrade;
-    administer HoldUpgrade;
-    administer FinalizeUpgrade;
-    administer RevertUpgrade;
-    administer DescribeHold;
-    administer TryRotations;
-    administer ResumeCluster;
-    read ListCertificates;
-    write SetAuthority;
-    write DropAuthority;
-    write SetClientAuthority;
-    read ListQuotas;
-    write SetQuota;
-    administer SealCluster;
-    administer ChangeKeyring;
-    administer VerifyProviders;
-    read DescribeBackups;
-    administer ListBackups;
-    administer RewrapBackup;
-    write PutBackupSchedule;
-    write RemoveBackupSchedule;
-    write CreateAccount;
-    read ListAccounts;
-    write CloseAccount;
-    write ReopenAccount;
-    write CreateVirtualMFADevice;
-    write DeleteVirtualMFADevice;
-    write EnableMFADevice;
-    write DeactivateMFADevice;
-    write ResyncMFADevice;
-    read ListMFADevices;
-    read ListVirtualMFADevices;
-    write TagMFADevice;
-    write UntagMFADevice;
-    read ListMFADeviceTags;
-    write CreateOpenIDConnectProvider;
-    read GetOpenIDConnectProvider;
-    read ListOpenIDConnectProviders;
-    write DeleteOpenIDConnectProvider;
-    write AddClientIDToOpenIDConnectProvider;
-    write RemoveClientIDFromOpenIDConnectProvider;
-    write UpdateOpenIDConnectProviderThumbprint;
-    write UpdateOpenIDConnectProviderKeys;
-    write UpdateOpenIDConnectProviderTokenReview;
-    write TagOpenIDConnectProvider;
-    write UntagOpenIDConnectProvider;
-    read ListOpenIDConnectProviderTags;
-    write RevokeRoleSessions;
-    write RevokeUserSessions;
-    read GetCallerIdentity;
-    read GetAccessKeyInfo;
-    write GetSessionToken;
-    write AssumeRole;
-    read LookupEvents;
-    read SearchEvents;
-    read ListTrails;
-    read DescribeTrails;
-    read GetTrail;
-    read GetTrailStatus;
-    read GetEventSelectors;
-    write PutMetricAlarm;
-    write PutCompositeAlarm;
-    read DescribeAlarms;
-    read DescribeAlarmsForMetric;
-    read DescribeAlarmHistory;
-    write SetAlarmState;
-    write EnableAlarmActions;
-    write DisableAlarmActions;
-    write DeleteAlarms;
-    write PutMetricData;
-    read GetMetricData;
-    read GetMetricStatistics;
-    read ListMetrics;
-    write TagAlarm;
-    write UntagAlarm;
-    read ListAlarmTags;
-    write CreateTopic;
-    write DeleteTopic;
-    read ListTopics;
-    read GetTopicAttributes;
-    write SetTopicAttributes;
-    write Unsubscribe;
-    read ListSubscriptions;
-    read ListSubscriptionsByTopic;
-    read GetSubscriptionAttributes;
-    write SetSubscriptionAttributes;
-    write Publish;
-    write TagTopic;
-    write UntagTopic;
-    read ListTopicTags;
-    read DescribeLogGroups;
-    read DescribeLogStreams;
-    read FilterLogEvents;
-    write PutMetricFilter;
-    read DescribeMetricFilters;
-    write DeleteMetricFilter;
-    read TestMetricFilter;
-    read GetUsageReport;
-    read GetLoginProfile;
-    write DeleteLoginProfile;
-    read CreateConsoleLink;
-    read SearchSecrets;
-    read DescribeSecretHistory;
-    read ListAllowedPrincipals;
-    read ExplainOwnAccess;
-    read PreviewSchedule;
-    administer DescribeNodeLoad;
+    // Services ask for these all day, or they look through much data.
+    frequent {
+        write CreateSecret;
+        read GetSecretValue;
+        read BatchGetSecretValue;
+        write PutSecretValue;
+        read DescribeSecret;
+        read ListSecrets;
+        write DeleteSecret;
+        write UpdateSecret;
+        write UpdateSecretVersionStage;
+        read ListSecretVersionIds;
+        write TagResource;
+        read GetRandomPassword;
+        read DescribeKey;
+        read Encrypt;
+        read Decrypt;
+        read ReEncrypt;
+        read GenerateDataKey;
+        read GenerateDataKeyWithoutPlaintext;
+        read GenerateRandom;
+        read GetCallerIdentity;
+        write GetSessionToken;
+        write AssumeRole;
+        read LookupEvents;
+        read SearchEvents;
+        write PutMetricData;
+        read GetMetricData;
+        read GetMetricStatistics;
+        read ListMetrics;
+        read FilterLogEvents;
+        read SearchSecrets;
+        read ListAllowedPrincipals;
+    }
+    rare {
+        write RestoreSecret;
+        write UntagResource;
+        write PutResourcePolicy;
+        read GetResourcePolicy;
+        write DeleteResourcePolicy;
+        read ValidateResourcePolicy;
+        read ListResourcePolicies;
+        write ReplicateSecretToRegions;
+        write RemoveRegionsFromReplication;
+        write StopReplicationToReplica;
+        read AssociateCrossAccountReplica;
+        read DisassociateCrossAccountReplica;
+        write RotateSecret;
+        write CancelRotateSecret;
+        read DescribeRotation;
+        write RetryRotation;
+        write RollBackRotation;
+        read ListRotators;
+        write DeleteRotator;
+        write CreateKey;
+        read ListKeys;
+        write CreateAlias;
+        write UpdateAlias;
+        write DeleteAlias;
+        read ListAliases;
+        write EnableKey;
+        write DisableKey;
+        write ScheduleKeyDeletion;
+        write CancelKeyDeletion;
+        write EnableKeyRotation;
+        write DisableKeyRotation;
+        read GetKeyRotationStatus;
+        write RotateKeyOnDemand;
+        read ListKeyRotations;
+        write PutKeyPolicy;
+        read GetKeyPolicy;
+        read ListKeyPolicies;
+        write CreateGrant;
+        read ListGrants;
+        write RevokeGrant;
+        write RetireGrant;
+        read ListRetirableGrants;
+        write TagKey;
+        write UntagKey;
+        read ListResourceTags;
+        write UpdateKeyDescription;
+        write CreateUser;
+        read GetUser;
+        read ListUsers;
+        write UpdateUser;
+        write DeleteUser;
+        write TagUser;
+        write UntagUser;
+        read ListUserTags;
+        write CreateAccessKey;
+        read ListAccessKeys;
+        write UpdateAccessKey;
+        write DeleteAccessKey;
+        read GetAccessKeyLastUsed;
+        write CreateGroup;
+        read GetGroup;
+        read ListGroups;
+        write UpdateGroup;
+        write DeleteGroup;
+        write AddUserToGroup;
+        write RemoveUserFromGroup;
+        read ListGroupsForUser;
+        write CreateRole;
+        read GetRole;
+        read ListRoles;
+        write UpdateRole;
+        write UpdateRoleDescription;
+        write DeleteRole;
+        write UpdateAssumeRolePolicy;
+        write TagRole;
+        write UntagRole;
+        read ListRoleTags;
+        write PutUserPolicy;
+        read GetUserPolicy;
+        write DeleteUserPolicy;
+        read ListUserPolicies;
+        write PutGroupPolicy;
+        read GetGroupPolicy;
+        write DeleteGroupPolicy;
+        read ListGroupPolicies;
+        write PutRolePolicy;
+        read GetRolePolicy;
+        write DeleteRolePolicy;
+        read ListRolePolicies;
+        write CreatePolicy;
+        read GetPolicy;
+        read ListPolicies;
+        write DeletePolicy;
+        write CreatePolicyVersion;
+        read GetPolicyVersion;
+        read ListPolicyVersions;
+        write DeletePolicyVersion;
+        write SetDefaultPolicyVersion;
+        write TagPolicy;
+        write UntagPolicy;
+        read ListPolicyTags;
+        read ListEntitiesForPolicy;
+        write AttachUserPolicy;
+        write DetachUserPolicy;
+        read ListAttachedUserPolicies;
+        write AttachGroupPolicy;
+        write DetachGroupPolicy;
+        read ListAttachedGroupPolicies;
+        write AttachRolePolicy;
+        write DetachRolePolicy;
+        read ListAttachedRolePolicies;
+        write PutUserPermissionsBoundary;
+        write DeleteUserPermissionsBoundary;
+        write PutRolePermissionsBoundary;
+        write DeleteRolePermissionsBoundary;
+        write BindCertificate;
+        write UnbindCertificate;
+        read ListCertificateBindings;
+        read ExplainDecision;
+        read SimulateCustomPolicy;
+        read SimulatePrincipalPolicy;
+        read GetContextKeysForCustomPolicy;
+        read GetContextKeysForPrincipalPolicy;
+        read GetAccountSummary;
+        administer DescribeCluster;
+        administer CheckpointCluster;
+        administer DigestCluster;
+        administer VerifyTrail;
+        administer ListTrailAnchors;
+        administer AddNode;
+        administer RemoveNode;
+        administer TransferLeader;
+        administer DescribeUpgrade;
+        administer HoldUpgrade;
+        administer FinalizeUpgrade;
+        administer RevertUpgrade;
+        administer DescribeHold;
+        administer TryRotations;
+        administer ResumeCluster;
+        read ListCertificates;
+        write SetAuthority;
+        write DropAuthority;
+        write SetClientAuthority;
+        read ListQuotas;
+        write SetQuota;
+        administer SealCluster;
+        administer ChangeKeyring;
+        administer VerifyProviders;
+        read DescribeBackups;
+        administer ListBackups;
+        administer RewrapBackup;
+        write PutBackupSchedule;
+        write RemoveBackupSchedule;
+        write CreateAccount;
+        read ListAccounts;
+        write CloseAccount;
+        write ReopenAccount;
+        write CreateVirtualMFADevice;
+        write DeleteVirtualMFADevice;
+        write EnableMFADevice;
+        write DeactivateMFADevice;
+        write ResyncMFADevice;
+        read ListMFADevices;
+        read ListVirtualMFADevices;
+        write TagMFADevice;
+        write UntagMFADevice;
+        read ListMFADeviceTags;
+        write CreateOpenIDConnectProvider;
+        read GetOpenIDConnectProvider;
+        read ListOpenIDConnectProviders;
+        write DeleteOpenIDConnectProvider;
+        write AddClientIDToOpenIDConnectProvider;
+        write RemoveClientIDFromOpenIDConnectProvider;
+        write UpdateOpenIDConnectProviderThumbprint;
+        write UpdateOpenIDConnectProviderKeys;
+        write UpdateOpenIDConnectProviderTokenReview;
+        write TagOpenIDConnectProvider;
+        write UntagOpenIDConnectProvider;
+        read ListOpenIDConnectProviderTags;
+        write RevokeRoleSessions;
+        write RevokeUserSessions;
+        read GetAccessKeyInfo;
+        read ListTrails;
+        read DescribeTrails;
+        read GetTrail;
+        read GetTrailStatus;
+        read GetEventSelectors;
+        write PutMetricAlarm;
+        write PutCompositeAlarm;
+        read DescribeAlarms;
+        read DescribeAlarmsForMetric;
+        read DescribeAlarmHistory;
+        write SetAlarmState;
+        write EnableAlarmActions;
+        write DisableAlarmActions;
+        write DeleteAlarms;
+        write TagAlarm;
+        write UntagAlarm;
+        read ListAlarmTags;
+        write CreateTopic;
+        write DeleteTopic;
+        read ListTopics;
+        read GetTopicAttributes;
+        write SetTopicAttributes;
+        write Unsubscribe;
+        read ListSubscriptions;
+        read ListSubscriptionsByTopic;
+        read GetSubscriptionAttributes;
+        write SetSubscriptionAttributes;
+        write Publish;
+        write TagTopic;
+        write UntagTopic;
+        read ListTopicTags;
+        read DescribeLogGroups;
+        read DescribeLogStreams;
+        write PutMetricFilter;
+        read DescribeMetricFilters;
+        write DeleteMetricFilter;
+        read TestMetricFilter;
+        read GetUsageReport;
+        read GetLoginProfile;
+        write DeleteLoginProfile;
+        read CreateConsoleLink;
+        read DescribeSecretHistory;
+        read ExplainOwnAccess;
+        read PreviewSchedule;
+        administer DescribeNodeLoad;
+    }
 }
 
 #[cfg(test)]
@@ -692,7 +765,7 @@ mod tests {
     #[test]
     fn every_field_of_a_request_has_its_place_in_the_input() {
         for operation in api::OPERATIONS {
-            let mut request = Request::of(operation);
+            let mut request = Catalog::new().request(operation);
             let fields = operation.request.fields;
             for (place, field) in fields.iter().enumerate() {
                 let fits = match request.input().slot(place).unwrap() {

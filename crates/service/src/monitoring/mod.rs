@@ -83,11 +83,11 @@ pub(crate) struct Monitor {
 
 impl Service {
     /// Has the node count its requests, and look after alarms and messages whenever it leads. `sink_lag` tells how
-    /// many audit records the slowest receiver of this node's trail lacks; it has a box, so that this crate compiles
-    /// the loops.
+    /// many audit records the slowest receiver of this node's trail lacks.
     ///
     /// # Errors
     /// The setting of the mail server that cannot be used.
+    #[cfg_attr(not(debug_assertions), inline)]
     pub fn monitor(&self, settings: MonitoringSettings, sink_lag: Box<dyn Fn() -> u64 + Send>) -> Result<(), String> {
         let MonitoringSettings { notify, prices, skips_counting, ports } = settings;
         let reach = self.reach(notify.destinations(), ports);
