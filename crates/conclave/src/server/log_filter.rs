@@ -3,6 +3,7 @@
 use cli::failure::Usage;
 use cli::typo::slips;
 use tracing_subscriber::EnvFilter;
+use tracing_subscriber::filter::LevelFilter;
 
 const LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
 /// Names of levels elsewhere, and ours for them.
@@ -29,7 +30,21 @@ const LOOKALIKES: [(&str, &str); 13] = [
 pub(super) fn parse(text: &str) -> Result<EnvFilter, Usage> {
     let refused = |why: String| Usage(format!("[log] filter `{text}`: {why}"));
     text.split(',').map(str::trim).try_for_each(check_word).map_err(refused)?;
-    EnvFilter::try_new(text).map_err(|error| refused(error.to_string()))
+    let directives: Vec<String> = text.split(',').map(at_most_debug).collect();
+    EnvFilter::try_new(directives.join(",")).map_err(|error| refused(error.to_string()))
+}
+
+/// Lowers a directive that asks for `trace` to `debug`. Releases have no lines of that level, and the library would
+/// answer with advice for programmers.
+fn at_most_debug(directive: &str) -> String {
+    let is_trace = |level: &str| matches!(level.parse(), Ok(LevelFilter::TRACE));
+    match directive.trim().rsplit_once('=').filter(|(_, level)| !level.contains(']')) {
+        Some((target, level)) if is_trace(level) => format!("{target}=debug"),
+        None if is_trace(directive.trim()) => "debug".to_owned(),
+        // A module without a level has all levels.
+        None if directive.trim().parse::<LevelFilter>().is_err() => format!("{}=debug", directive.trim()),
+        _ => directive.to_owned(),
+    }
 }
 
 fn check_word(word: &str) -> Result<(), String> {
@@ -53,6 +68,15 @@ fn check_word(word: &str) -> Result<(), String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_level_trace_is_the_same_as_debug() {
+        for text in ["trace", "TRACE", "5", "info,h2=trace", "info,consensus", "[span{id=1}]", "[span]=trace"] {
+            let filter = parse(text).unwrap().to_string();
+            assert!(filter.contains("debug") && !filter.contains("trace"), "{text}: {filter}");
+        }
+        assert_eq!(parse("warn,net=info").unwrap().max_level_hint(), Some(LevelFilter::INFO));
+    }
 
     #[test]
     fn a_word_that_is_no_level_is_refused_with_the_right_one() {
