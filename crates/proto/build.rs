@@ -29,7 +29,7 @@ const FILES: &[&str] = &[
 ];
 
 /// Packages whose generated servers are left out, since they take long to compile. The gRPC front answers their methods
-/// by the tables of `api`.
+/// by the tables of `api`. Their generated clients need the feature `all-clients`; the crate `client` calls by `Method`.
 const WITHOUT_SERVERS: &[&str] = &[
     "conclave.keys.v1",
     "conclave.identity.v1",
@@ -98,7 +98,10 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     std::fs::write(Path::new(&out).join("declarations.bin"), declarations(&descriptors))?;
     let mut config = Config::new();
     config.enable_type_names();
-    let without_server = |builder: Builder, package| builder.server_mod_attribute(package, "#[cfg(false)]");
+    let without_server = |builder: Builder, package| {
+        let builder = builder.server_mod_attribute(package, "#[cfg(false)]");
+        builder.client_mod_attribute(package, r#"#[cfg(feature = "all-clients")]"#)
+    };
     WITHOUT_SERVERS
         .iter()
         .fold(tonic_prost_build::configure(), without_server)
