@@ -18,7 +18,7 @@ use crate::record::{Counters, Record, RecordKey, RecordKind};
 use crate::resource_policy::ResourcePolicy;
 use crate::secret::{Secret, SecretUid};
 use crate::state::State;
-use crate::table::{Each, Stored, Table};
+use crate::table::{Each, Rows, Stored, Table};
 
 /// Numbers of things that an earlier state lets in, and a later one does not.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -126,9 +126,9 @@ impl<'a> WayBack<'a> {
             RecordKind::Version => Box::new(self.secrets().flat_map(|secret| {
                 secret.versions.iter().map(move |entry| Record::version(secret.uid, &entry.version))
             })),
-            RecordKind::Replica | RecordKind::RotationJob | RecordKind::PastRotations => {
-                Box::new(self.earlier.records_of(kind).filter(move |(_, record)| self.has(record)))
-            }
+            RecordKind::Replica => self.of_kept_secrets(&self.earlier.replicas.by_uid, |replica| replica.primary),
+            RecordKind::RotationJob => self.of_kept_secrets(&self.earlier.rotations.jobs, |job| job.secret),
+            RecordKind::PastRotations => self.of_kept_secrets(&self.earlier.past_rotations, |past| past.secret),
             RecordKind::ResourcePolicy => Box::new(self.policies.iter().map(move |(secret, policy)| {
                 (RecordKey::numbered(kind, secret.0), Record::ResourcePolicy(Arc::new(policy.clone())))
             })),
@@ -219,15 +219,19 @@ impl<'a> WayBack<'a> {
         policies
     }
 
-    /// Returns whether the secret of a replica or a rotation is kept.
-    fn has(&self, record: &Record) -> bool {
-        let secret = match record {
-            Record::Replica(replica) => replica.primary,
-            Record::RotationJob(job) => job.secret,
-            Record::PastRotations(past) => past.secret,
-            _ => return false,
-        };
-        self.earlier.secrets.get(&secret).is_some_and(|secret| self.is_kept(secret))
+    /// The records of an earlier table whose secrets are kept.
+    fn of_kept_secrets<R: Stored>(
+        &self,
+        table: &Table<R>,
+        secret_of: fn(&R) -> SecretUid,
+    ) -> Each<'static, (RecordKey, Record)> {
+        let is_kept =
+            |record: &R| self.earlier.secrets.get(&secret_of(record)).is_some_and(|secret| self.is_kept(secret));
+        let mut kept = table.clone();
+        for record in table.values().filter(|record| !is_kept(record)) {
+            kept.remove(&record.key());
+        }
+        kept.records()
     }
 
     /// Returns whether the account of a secret still has its data.

@@ -122,9 +122,9 @@ pub(crate) trait Target {
 
 /// A request that its principal may make.
 #[derive(Debug)]
-pub(crate) struct Authorized<'r, T: ?Sized>(&'r T);
+pub(crate) struct Authorized<'r, T>(&'r T);
 
-impl<T: ?Sized> Deref for Authorized<'_, T> {
+impl<T> Deref for Authorized<'_, T> {
     type Target = T;
 
     fn deref(&self) -> &T {
