@@ -29,7 +29,7 @@ const FILES: &[&str] = &[
 ];
 
 /// Packages whose generated servers are left out, since they take long to compile. The gRPC front answers their methods
-/// by the tables of `api`. Their generated clients need the feature `all-clients`; the crate `client` calls by `Method`.
+/// by the tables of `api`. Their generated clients need the feature `all-clients`; `client` calls by `Method`.
 const WITHOUT_SERVERS: &[&str] = &[
     "conclave.keys.v1",
     "conclave.identity.v1",

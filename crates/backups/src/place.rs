@@ -208,16 +208,18 @@ impl Written {
         file: Box<dyn Read + Send>,
         barrier: Option<Arc<Barrier>>,
     ) -> Result<BackupSum, PlaceError> {
-        let sum = blocking(move || {
-            let backup = BackupReader::begin(BufReader::with_capacity(READ_BYTES, file))?;
-            Ok(match barrier {
-                Some(barrier) => backup.check(&barrier)?.sum,
-                None => backup.finish()?,
-            })
-        });
-        let sum = sum.await?;
+        let sum = blocking(move || read_back(file, barrier)).await?;
         if sum.bytes == self.bytes && sum.sha256 == self.end { Ok(sum) } else { Err(PlaceError::Differs) }
     }
+}
+
+/// Reads a backup to its end. The function is not `async`, so that this crate optimizes the reading.
+fn read_back(file: Box<dyn Read + Send>, barrier: Option<Arc<Barrier>>) -> Result<BackupSum, PlaceError> {
+    let backup = BackupReader::begin(BufReader::with_capacity(READ_BYTES, file))?;
+    Ok(match barrier {
+        Some(barrier) => backup.check(&barrier)?.sum,
+        None => backup.finish()?,
+    })
 }
 
 /// Runs what waits for a disk or a store, off the runtime's threads.

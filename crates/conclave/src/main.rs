@@ -5,8 +5,9 @@
 //!
 //! # Decisions
 //! * A release does not optimize this crate: it is compiled last, and alone. The crate starts and stops the parts of a
-//!   node, gives each request to a front, and passes finished audit records on to sinks. Other work for each request
-//!   belongs in another crate.
+//!   node, gives each request to a front, and passes finished audit records on to sinks. It also compiles the generic
+//!   and asynchronous code of rare operations (`service::Catalog`) and of tasks that mostly wait. Other work for each
+//!   request belongs in another crate.
 //! * Link-time optimisation is off. It was worth 3 %, and makes builds much longer.
 
 mod config;

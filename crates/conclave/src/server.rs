@@ -326,6 +326,7 @@ async fn serve(config: Arc<Config>, args: &ServerArgs) -> anyhow::Result<End> {
     let sinks = sinks::start(&config, &trail)?;
     let shared = trail.clone();
     let service = Service::new(
+        service::Catalog::new(),
         replica.clone(),
         barrier.clone(),
         custody.clone(),

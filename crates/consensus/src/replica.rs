@@ -163,8 +163,8 @@ impl Replica {
         Self::start_on(stores, config, tuning.retention).await
     }
 
-    /// Starts on stores that are open. The tasks here are seldom busy. The caller's crate compiles them, and in a release
-    /// that is the binary, which is not optimized.
+    /// Starts on stores that are open. The tasks here are seldom busy. The caller's crate compiles them, and in a
+    /// release that is the binary, which is not optimized.
     pub(crate) async fn start_on(
         stores: Stores,
         config: ReplicaConfig,

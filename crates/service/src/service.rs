@@ -1,8 +1,7 @@
 //! The service: what fronts call.
 //!
-//! The methods that start the service and its work in the background are `inline` in releases. So the binary compiles
-//! that work, without optimization and in a fifth of the time. The work mostly waits, or calls optimized functions.
-//! Rotations are an exception, since thousands can be due at once.
+//! The methods that start backups, monitoring and the care of barrier terms are `inline` in releases. So the binary
+//! compiles these tasks, without optimization and much sooner. The tasks mostly wait, or call optimized functions.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -44,8 +43,8 @@ impl Service {
     /// Builds the service over a running replica, and has it work on keys whenever the replica leads. The first of the
     /// regions is the default one.
     #[expect(clippy::too_many_arguments, reason = "it is called once, by what puts a node together")]
-    #[cfg_attr(not(debug_assertions), inline)]
     pub fn new(
+        catalog: Catalog,
         replica: Replica,
         barrier: Arc<Barrier>,
         custody: Arc<dyn KeyCustody>,
@@ -69,7 +68,7 @@ impl Service {
         });
         tasks::spawn(crate::record::keep(Arc::downgrade(&door)));
         tasks::spawn(crate::keys::work::run(Arc::downgrade(&door)));
-        Self { door, catalog: Catalog::new(), intake: Intake::default(), providers: Providers::new(custody) }
+        Self { door, catalog, intake: Intake::default(), providers: Providers::new(custody) }
     }
 
     /// Records that the node seals itself.

@@ -191,17 +191,17 @@ impl UseCases for Service {
 
 /// The use cases of all operations.
 ///
-/// Most of a use case is generic or asynchronous code, which is compiled by the crate that first uses it. For the rare
-/// use cases that is the crate which calls [`Self::new`]. In a release it is the binary, which is not optimized.
+/// Most of a use case is generic or asynchronous code, which each crate that uses it compiles for itself. In a release
+/// only the binary calls [`Self::new`], so the binary compiles the rare use cases, and without optimization.
 #[derive(Clone, Copy, Debug)]
 pub struct Catalog {
     rare: &'static [Begin; api::OPERATIONS.len()],
 }
 
 impl Catalog {
-    /// The catalog.
+    /// Makes the catalog, and has the crate of the caller compile the rare use cases in a release.
     #[cfg_attr(not(debug_assertions), inline)]
-    #[expect(clippy::new_without_default, reason = "the caller compiles the rare use cases, so it should be seen")]
+    #[expect(clippy::new_without_default, reason = "each caller compiles the rare use cases, so calls must be plain")]
     pub const fn new() -> Self {
         Self { rare: &RARE }
     }
@@ -354,8 +354,8 @@ fn apart<I: RequestInput, O: Output + 'static>(way: WayApart<I, O>) -> Box<dyn C
 /// The action of an operation, and what makes its use case.
 type Row = (Action, Begin);
 type Begin = fn() -> Box<dyn Case>;
-/// Something of each operation that `proto/` declares, in the order of [`api::OPERATIONS`].
-type Table<T> = [Option<T>; api::OPERATIONS.len()];
+/// Rows of the operations that `proto/` declares, in the order of [`api::OPERATIONS`].
+type Table = [Option<Row>; api::OPERATIONS.len()];
 
 /// Frequent operations that have a way of their own.
 const FREQUENT_APART: [(usize, Row); 1] = [
@@ -443,16 +443,17 @@ macro_rules! use_cases {
         pub(crate) const OPERATIONS: &[&str] =
             &[$(<$frequent as UseCase>::ACTION.name(),)+ $(<$rare as UseCase>::ACTION.name()),+];
 
-        const FREQUENT_ROWS: Table<Row> = table([&FREQUENT_APART, rows! { $($way $frequent;)+ }]);
-        const RARE_ROWS: Table<Row> = table([&RARE_APART, rows! { $($rare_way $rare;)+ }]);
+        const FREQUENT_ROWS: Table = table([&FREQUENT_APART, rows! { $($way $frequent;)+ }]);
+        const RARE_ROWS: Table = table([&RARE_APART, rows! { $($rare_way $rare;)+ }]);
     };
 }
 
-const fn table(lists: [&[(usize, Row)]; 2]) -> Table<Row> {
+const fn table(lists: [&[(usize, Row)]; 2]) -> Table {
     let mut table = [None; api::OPERATIONS.len()];
     let mut at = 0;
     while at < lists[0].len() + lists[1].len() {
         let (place, row) = if at < lists[0].len() { lists[0][at] } else { lists[1][at - lists[0].len()] };
+        assert!(table[place].is_none(), "an operation has two use cases");
         table[place] = Some(row);
         at += 1;
     }
@@ -460,9 +461,9 @@ const fn table(lists: [&[(usize, Row)]; 2]) -> Table<Row> {
 }
 
 /// This crate compiles the frequent use cases, since it has them in a static.
-static FREQUENT: Table<Row> = FREQUENT_ROWS;
+static FREQUENT: Table = FREQUENT_ROWS;
 
-/// The rare use cases. The places of the frequent ones are never read.
+/// The rare use cases. The places of the frequent ones hold a filler, which is never called.
 const RARE: [Begin; api::OPERATIONS.len()] = {
     let mut rare = [RARE_APART[0].1.1; api::OPERATIONS.len()];
     let mut place = 0;
@@ -521,6 +522,9 @@ use_cases! {
         read GetMetricData;
         read GetMetricStatistics;
         read ListMetrics;
+        read DescribeAlarms;
+        read DescribeAlarmsForMetric;
+        read DescribeAlarmHistory;
         read FilterLogEvents;
         read SearchSecrets;
         read ListAllowedPrincipals;
@@ -715,9 +719,6 @@ use_cases! {
         read GetEventSelectors;
         write PutMetricAlarm;
         write PutCompositeAlarm;
-        read DescribeAlarms;
-        read DescribeAlarmsForMetric;
-        read DescribeAlarmHistory;
         write SetAlarmState;
         write EnableAlarmActions;
         write DisableAlarmActions;

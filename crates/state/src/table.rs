@@ -189,7 +189,7 @@ fn sorted(mut records: Vec<(RecordKey, Record)>) -> Each<'static, (RecordKey, Re
 /// The old record and the new one under the same key of a table. The new one may have another number.
 type Step = (Option<RecordKey>, Option<(RecordKey, Record)>);
 
-/// The changes that make the steps.
+/// Turns each step into its changes: one, or a removal and an addition if the number has changed.
 fn changes(steps: Each<'_, Step>) -> Each<'_, Change> {
     Box::new(steps.flat_map(|(old, new)| {
         let is_same = old.is_some() && old == new.as_ref().map(|(key, _)| *key);

@@ -8,7 +8,8 @@ use cargo_metadata::{DependencyKind, Metadata, MetadataCommand, Package};
 
 use crate::step::root;
 
-/// The crates that each crate may use. `types` and `tasks` may be used everywhere; crates of [`FREE`] may use everything.
+/// The crates that each crate may use. `types` and `tasks` may be used everywhere; crates of [`FREE`] may
+/// use everything.
 const TABLE: &[(&str, &[&str])] = &[
     ("types", &[]),
     ("api", &[]),

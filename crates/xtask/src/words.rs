@@ -54,6 +54,20 @@ fn no_line_names_a_machine_or_a_registry_host() {
     assert!(wrong.is_empty(), "{wrong:#?}");
 }
 
+/// Tests turn the feature `all-clients` of `proto` on for all crates, so only the build of a release would fail.
+#[test]
+fn the_product_uses_no_generated_client_that_only_tests_have() {
+    let packages = "keys|identity|rotations|audit|monitoring|topics|logs|console";
+    let mut found = Vec::new();
+    files(&root().join("crates"), &mut found);
+    let is_product = |file: &PathBuf| !file.strip_prefix(root()).unwrap().to_string_lossy().contains("test");
+    let names_client = |line: &str| {
+        line.contains("_client") && packages.split('|').any(|package| line.contains(&format!("{package}::v1::")))
+    };
+    found.retain(|file| is_product(file) && fs::read_to_string(file).is_ok_and(|text| text.lines().any(names_client)));
+    assert!(found.is_empty(), "{found:#?}");
+}
+
 #[test]
 fn the_top_level_holds_what_was_agreed() {
     let agreed = ["Cargo.toml", "Cargo.lock", "LICENSE", "README.md", "crates", "deploy", "proto", "target", "tests"];

@@ -30,19 +30,21 @@ const LOOKALIKES: [(&str, &str); 13] = [
 pub(super) fn parse(text: &str) -> Result<EnvFilter, Usage> {
     let refused = |why: String| Usage(format!("[log] filter `{text}`: {why}"));
     text.split(',').map(str::trim).try_for_each(check_word).map_err(refused)?;
-    let directives: Vec<String> = text.split(',').map(at_most_debug).collect();
+    let directives: Vec<String> = text.split(',').map(str::trim).map(at_most_debug).collect();
     EnvFilter::try_new(directives.join(",")).map_err(|error| refused(error.to_string()))
 }
 
-/// Lowers a directive that asks for `trace` to `debug`. Releases have no lines of that level, and the library would
-/// answer with advice for programmers.
+/// Lowers a directive that asks for `trace` to `debug`. Releases have no lines of the level `trace`, and the library
+/// would print a warning about the features that it was compiled with.
 fn at_most_debug(directive: &str) -> String {
-    let is_trace = |level: &str| matches!(level.parse(), Ok(LevelFilter::TRACE));
-    match directive.trim().rsplit_once('=').filter(|(_, level)| !level.contains(']')) {
-        Some((target, level)) if is_trace(level) => format!("{target}=debug"),
-        None if is_trace(directive.trim()) => "debug".to_owned(),
+    let level_of = |text: &str| text.parse::<LevelFilter>().ok();
+    match directive.rsplit_once('=').filter(|(_, level)| !level.contains(']')) {
+        Some((target, level)) if level.is_empty() || level_of(level) == Some(LevelFilter::TRACE) => {
+            format!("{target}=debug")
+        }
+        None if level_of(directive) == Some(LevelFilter::TRACE) => "debug".to_owned(),
         // A module without a level has all levels.
-        None if directive.trim().parse::<LevelFilter>().is_err() => format!("{}=debug", directive.trim()),
+        None if level_of(directive).is_none() => format!("{directive}=debug"),
         _ => directive.to_owned(),
     }
 }
@@ -71,7 +73,7 @@ mod tests {
 
     #[test]
     fn the_level_trace_is_the_same_as_debug() {
-        for text in ["trace", "TRACE", "5", "info,h2=trace", "info,consensus", "[span{id=1}]", "[span]=trace"] {
+        for text in ["trace", "TRACE", "5", "info,h2=trace", "h2=", "info,consensus", "[span{id=1}]", "[span]=trace"] {
             let filter = parse(text).unwrap().to_string();
             assert!(filter.contains("debug") && !filter.contains("trace"), "{text}: {filter}");
         }

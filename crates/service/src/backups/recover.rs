@@ -8,7 +8,7 @@ use std::ops::ControlFlow;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use ::backups::{BackupName, PlaceError};
+use ::backups::{BackupName, OpenBackup, PlaceError};
 use api::answers;
 use key_service::Barrier;
 use state::{BackupTerms, Record, Secret, Version};
@@ -170,7 +170,7 @@ impl Service {
             (Arc::downgrade(&caller_waits), search.namespace.clone(), search.target.id.clone());
         let found = tasks::blocking(move || {
             let _turn = turn;
-            find(file, &barrier, |secret| secret.namespace == namespace && is_named(secret, &id), &waits)
+            find_named(file, &barrier, &namespace, &id, &waits)
         });
         let found = found.await;
         drop(caller_waits);
@@ -195,6 +195,17 @@ const BUSY: &str = "This node searches another backup.";
 
 fn refused(why: String) -> ApiError {
     ApiError::new(ErrorCode::InvalidRequest, why)
+}
+
+/// Looks through a backup for a secret. The function has no type parameter, so that this crate optimizes the search.
+fn find_named(
+    backup: OpenBackup,
+    barrier: &Arc<Barrier>,
+    namespace: &Namespace,
+    id: &SecretId,
+    waits: &Weak<()>,
+) -> Result<Seen, BackupError> {
+    find(backup, barrier, |secret| secret.namespace == *namespace && is_named(secret, id), waits)
 }
 
 fn is_named(secret: &Secret, id: &SecretId) -> bool {

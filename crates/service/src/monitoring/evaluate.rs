@@ -38,14 +38,18 @@ pub(super) async fn run(door: Weak<Door<Replica>>) {
             continue;
         }
         let (published, now) = (door.replicated.local_state(), door.clock.now());
-        let all = published.state.monitoring();
-        let have_changed = !all.has_same_alarms_as(&seen.alarms);
-        if all.all_alarms().any(|alarm| is_due(alarm, seen.at, now, have_changed))
+        if is_any_due(&published.state, &seen, now)
             && let Some(next) = take_turn(&door, seen.at, now).await
         {
             seen = next;
         }
     }
+}
+
+/// Looks at every alarm of the cluster.
+fn is_any_due(state: &State, seen: &Seen, now: Timestamp) -> bool {
+    let have_changed = !state.monitoring().has_same_alarms_as(&seen.alarms);
+    state.monitoring().all_alarms().any(|alarm| is_due(alarm, seen.at, now, have_changed))
 }
 
 /// Returns whether an alarm has something new to look at. A state that was set by hand stays until a period ends.
