@@ -22,6 +22,16 @@ fn pack(program: &Path, date: &str, out: &Path) {
     dist.run().unwrap().success().unwrap();
 }
 
+/// `.cargo/config.toml` lowers rustc's level of this protection, and has the linker make up for that.
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn the_programs_table_of_addresses_is_read_only() {
+    let provision = Provision::from_environment().unwrap();
+    let readelf = Program::new("/usr/bin/readelf", Path::new("/")).args(["--program-headers", "--dynamic"]);
+    let headers = readelf.args([provision.binary()]).run().unwrap().success().unwrap();
+    assert!(headers.contains("GNU_RELRO") && headers.contains("BIND_NOW"), "{headers}");
+}
+
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
 fn equal_programs_make_equal_packages() {
