@@ -28,6 +28,7 @@ mod seen;
 pub mod serve;
 mod thumbprints;
 pub mod tls;
+mod together;
 mod unsent;
 mod wrong_server;
 

@@ -48,7 +48,8 @@ use crate::identity::{ClientIdentity, IdentityError, PeerIdentity};
 use crate::plain_http;
 use crate::refused::{CertificateFault, Lately, Refused, client_of, name_of};
 use crate::seen::SeenClients;
-use crate::tls::{ClientTrust, Port, ServerTls};
+use crate::tls::{ClientTrust, H2, OWN_H2, Port, ServerTls};
+use crate::together::Together;
 use crate::unsent::Unsent;
 
 /// Pause after an accept that failed for want of resources, such as file descriptors.
@@ -532,7 +533,9 @@ impl Listener {
         // The set polls these waits only when one of them wakes it, and not for each request.
         let mut end = FuturesUnordered::from_iter([end]);
 
+        let is_http_2 = matches!(stream.get_ref().1.alpn_protocol(), Some(H2 | OWN_H2));
         let (stream, back) = Lent::new(stream);
+        let stream = Together::new(stream, is_http_2);
         let ended = {
             let mut connection = pin!(self.http.serve_connection(TokioIo::new(stream), service));
             let ended = tokio::select! {

@@ -1,0 +1,151 @@
+//! Small answers of one HTTP/2 connection, which leave in one write.
+//!
+//! The crate `h2` asks a stream at the start whether it takes several slices at once. If it does, `h2` copies no frame
+//! of 256 bytes or more, and makes a system call and a TLS record for each. Nearly every answer with a secret is that
+//! large. Otherwise `h2` gathers frames of up to 1 KiB in its buffer. It asks again before each write, so larger frames
+//! still leave with their heads and without a copy.
+
+use std::io::{self, IoSlice};
+use std::pin::Pin;
+use std::task::{Context, Poll};
+
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+
+/// A stream for HTTP/2 that takes several slices at once only after its first write.
+pub(crate) struct Together<S> {
+    stream: S,
+    takes_slices: bool,
+}
+
+impl<S> Together<S> {
+    /// Wraps a stream. Nothing changes for HTTP/1, which has one answer at a time.
+    pub(crate) const fn new(stream: S, is_http_2: bool) -> Self {
+        Self { stream, takes_slices: !is_http_2 }
+    }
+}
+
+impl<S: AsyncRead + Unpin> AsyncRead for Together<S> {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_read(context, buffer)
+    }
+}
+
+impl<S: AsyncWrite + Unpin> AsyncWrite for Together<S> {
+    fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        self.takes_slices = true;
+        Pin::new(&mut self.stream).poll_write(context, bytes)
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_flush(context)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_shutdown(context)
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.stream).poll_write_vectored(context, bytes)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.takes_slices && self.stream.is_write_vectored()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::convert::Infallible;
+    use std::sync::Arc;
+    use std::sync::atomic::{AtomicUsize, Ordering};
+
+    use bytes::Bytes;
+    use futures_util::future::join_all;
+    use http::{Request, Response};
+    use http_body_util::{BodyExt, Empty, Full};
+    use hyper::service::service_fn;
+    use hyper_util::rt::{TokioExecutor, TokioIo};
+    use tokio::io::{DuplexStream, WriteHalf};
+    use tokio::sync::Barrier;
+
+    use super::*;
+
+    const ANSWERS: usize = 8;
+    /// A byte that only the bodies of the answers have many times in a row.
+    const FILL: u8 = b'#';
+
+    /// Counts the writes that have a part of a body.
+    struct Counted(WriteHalf<DuplexStream>, Arc<AtomicUsize>);
+
+    impl AsyncWrite for Counted {
+        fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+            self.1.fetch_add(bytes.windows(16).any(|part| part == [FILL; 16]).into(), Ordering::Relaxed);
+            Pin::new(&mut self.0).poll_write(context, bytes)
+        }
+
+        fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+            Pin::new(&mut self.0).poll_flush(context)
+        }
+
+        fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+            Pin::new(&mut self.0).poll_shutdown(context)
+        }
+
+        fn poll_write_vectored(
+            self: Pin<&mut Self>,
+            context: &mut Context<'_>,
+            bytes: &[IoSlice<'_>],
+        ) -> Poll<io::Result<usize>> {
+            self.poll_write(context, &bytes.iter().flat_map(|slice| slice.to_vec()).collect::<Vec<_>>())
+        }
+
+        fn is_write_vectored(&self) -> bool {
+            true
+        }
+    }
+
+    /// Number of writes for answers that are all ready at the same time.
+    async fn writes(answer_bytes: usize, is_http_2: bool) -> usize {
+        let (near, far) = tokio::io::duplex(1 << 20);
+        let ((read, write), writes) = (tokio::io::split(far), Arc::new(AtomicUsize::new(0)));
+        let stream = Together::new(tokio::io::join(read, Counted(write, writes.clone())), is_http_2);
+        let (all_asked, body) = (Arc::new(Barrier::new(ANSWERS)), Bytes::from(vec![FILL; answer_bytes]));
+        let answer = Full::new(body.clone());
+        let service = service_fn(move |_| {
+            let (all_asked, answer) = (all_asked.clone(), answer.clone());
+            async move {
+                all_asked.wait().await;
+                Ok::<_, Infallible>(Response::new(answer))
+            }
+        });
+        let server = hyper::server::conn::http2::Builder::new(TokioExecutor::new());
+        tokio::spawn(server.serve_connection(TokioIo::new(stream), service));
+        let (client, connection) =
+            hyper::client::conn::http2::handshake(TokioExecutor::new(), TokioIo::new(near)).await.unwrap();
+        tokio::spawn(connection);
+        let request = || Request::get("https://node/").body(Empty::<Bytes>::new()).unwrap();
+        for answer in join_all((0..ANSWERS).map(|_| client.clone().send_request(request()))).await {
+            assert_eq!(answer.unwrap().collect().await.unwrap().to_bytes(), body);
+        }
+        writes.load(Ordering::Relaxed)
+    }
+
+    #[tokio::test]
+    async fn small_answers_share_a_write() {
+        assert_eq!(writes(500, false).await, ANSWERS, "`h2` gathers them by itself, so this file has no use");
+        assert_eq!(writes(500, true).await, 1);
+    }
+
+    #[tokio::test]
+    async fn a_large_answer_still_takes_one_write() {
+        assert_eq!(writes(4_000, true).await, ANSWERS);
+    }
+}
