@@ -135,6 +135,8 @@ impl AccessChanges {
                 self.seen = current.access_index;
                 return Some(current);
             }
+            // The wait may last for months, and would keep every secret of this state in memory.
+            drop(current);
             self.access.changed().await.ok()?;
         }
     }
@@ -309,5 +311,27 @@ impl RaftStateMachine<Config> for StateMachine {
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, io::Error> {
         let last = self.checkpoints.last();
         Ok(last.map(|last| Snapshot { meta: last.meta.clone(), snapshot: last.state.clone().into() }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::pin;
+
+    use futures_util::FutureExt;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn the_wait_for_a_change_of_access_keeps_no_old_state() {
+        let publisher = Publisher::new(State::default(), 1);
+        let mut changes = publisher.access_changes();
+        let first = Arc::downgrade(&changes.next().await.unwrap());
+        let mut next = pin!(changes.next());
+        assert!(next.as_mut().now_or_never().is_none());
+
+        publisher.publish(publisher.current().state.clone(), 2);
+        assert!(next.now_or_never().is_none(), "access has not changed");
+        assert!(first.upgrade().is_none());
     }
 }
