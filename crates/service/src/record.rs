@@ -567,7 +567,9 @@ fn is_read_only(name: &str) -> bool {
         "Validate",
         "Verify",
     ];
-    name != "GetSessionToken" && READS.iter().any(|read| name.starts_with(read))
+    // Each request asks several times, and the first letter rules out most names without a call.
+    let begins_with = |read: &&str| name.as_bytes().first() == read.as_bytes().first() && name.starts_with(read);
+    name != "GetSessionToken" && READS.iter().any(begins_with)
 }
 
 fn not_recordable(reason: &Unavailable) -> ApiError {
