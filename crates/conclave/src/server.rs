@@ -352,7 +352,7 @@ async fn serve(config: Arc<Config>, args: &ServerArgs) -> anyhow::Result<End> {
         skips_counting: !config.usage.count_requests,
         ports: other_ports,
     };
-    let sink_lag = Box::new(sinks::lag(sinks.clone(), &trail, config.node.id));
+    let sink_lag = sinks::lag(sinks.clone(), &trail, config.node.id);
     service.monitor(monitoring, sink_lag).map_err(|why| anyhow::anyhow!("[notify.smtp] {why}"))?;
     let terms_health = service.keep_terms(custody.clone(), config.keys.term_bounds(), config.keys.term_grace());
     let metrics = Metrics::new(Sources {

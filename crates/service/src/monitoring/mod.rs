@@ -87,8 +87,11 @@ impl Service {
     ///
     /// # Errors
     /// The setting of the mail server that cannot be used.
-    #[cfg_attr(not(debug_assertions), inline)]
-    pub fn monitor(&self, settings: MonitoringSettings, sink_lag: Box<dyn Fn() -> u64 + Send>) -> Result<(), String> {
+    pub fn monitor(
+        &self,
+        settings: MonitoringSettings,
+        sink_lag: impl Fn() -> u64 + Send + 'static,
+    ) -> Result<(), String> {
         let MonitoringSettings { notify, prices, skips_counting, ports } = settings;
         let reach = self.reach(notify.destinations(), ports);
         let receivers = Arc::new(Receivers::new(notify, reach)?);
