@@ -108,7 +108,7 @@ pub trait TrailSource: Send + Sync {
     ///
     /// # Errors
     /// The trail cannot be read.
-    fn verify(&self, state: &State) -> io::Result<Vec<TrailChain>>;
+    fn verify(&self, state: State) -> io::Result<Vec<TrailChain>>;
 }
 
 impl Replica {
@@ -207,8 +207,8 @@ impl Inner {
 
     pub(crate) async fn verify_trail(&self) -> io::Result<Vec<TrailChain>> {
         let source = self.trail.get().cloned().ok_or_else(|| io::Error::other(NOT_OPEN))?;
-        let published = self.publisher.current();
-        tasks::blocking(move || source.verify(&published.state)).await.map_err(io::Error::other)?
+        let state = self.publisher.current().state.clone();
+        tasks::blocking(move || source.verify(state)).await.map_err(io::Error::other)?
     }
 
     /// Answers a member that copies the trail.

@@ -15,7 +15,7 @@ use crate::authorize::{Action, Authorized, authorize};
 use crate::backups::BackupStatus;
 use crate::caller::{Answer, Caller};
 use crate::door::{UseCase, View, deadline};
-use crate::record::{OpenRecord, administration};
+use crate::record::{OpenRecord, administration_by};
 use crate::service::Service;
 use crate::shape::Constraints;
 use crate::throttle::Turn;
@@ -234,11 +234,14 @@ impl Service {
         let request = U::parse(input, &view.namespace)?;
         record.subject = U::subject(&request);
         let authorized = authorize(&view, U::ACTION, &request, &mut record.decision)?;
-        let output = Box::pin(U::perform(authorized, self, &view.principal)).await?;
+        let (principal, applied_index) = (view.principal.clone(), view.index());
+        // A compaction may take twenty minutes, and would keep every secret of this state in memory.
+        drop(view);
+        let output = Box::pin(U::perform(authorized, self, &principal)).await?;
         if let Some(subject) = &record.subject {
-            administration(U::ACTION, &view, subject);
+            administration_by(U::ACTION, &principal, caller, subject);
         }
-        Ok(Answer { output, applied_index: view.index(), age: None })
+        Ok(Answer { output, applied_index, age: None })
     }
 
     /// Lets an operator in, for as long as the turn is kept.

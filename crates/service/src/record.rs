@@ -127,7 +127,12 @@ pub struct Record<'a> {
 ///
 /// It is called once for each change, after it was made. The audit trail has the request itself.
 pub(crate) fn administration(action: Action, view: &View<'_>, subject: &str) {
-    let (principal, request_id) = (view.principal.arn(), view.caller.request_id.as_str());
+    administration_by(action, &view.principal, view.caller, subject);
+}
+
+/// Records the same as [`administration`], for a request that has given up its view.
+pub(crate) fn administration_by(action: Action, principal: &Principal, caller: &Caller, subject: &str) {
+    let (principal, request_id) = (principal.arn(), caller.request_id.as_str());
     tracing::info!(operation = action.name(), principal, subject, request_id, "administration");
 }
 

@@ -202,7 +202,9 @@ impl Turns {
         if published.state.cluster().is_none() {
             return Ok(false);
         }
-        let current = published.state.keyring().cloned();
+        let (current, made_of) = (published.state.keyring().cloned(), MadeOf::of(&published));
+        // A compaction may take ten minutes, and would keep every secret of this state in memory.
+        drop(published);
         let terms = self.ask({
             let current = current.clone();
             move |keeper| keeper.terms(current.as_deref())
@@ -213,7 +215,7 @@ impl Turns {
             self.health.overdue.store(prepared.is_err(), Ordering::Relaxed);
             match prepared {
                 Ok(prepared) => {
-                    set_keyring(door, &published, prepared, false).await?;
+                    set_keyring(door, made_of, prepared, false).await?;
                     tracing::info!(?due, after = terms.newest, "a new barrier term begins");
                     return Ok(true);
                 }
@@ -245,6 +247,7 @@ impl Turns {
             let applied = propose(door, published.applied_index, Command::Reseal(reseal)).await?;
             return Ok(applied == Applied::Resealed);
         }
+        drop(published);
         let mut holdings = Vec::with_capacity(members.len());
         for (id, said) in members {
             match said {
@@ -275,7 +278,7 @@ impl Turns {
         let published = door.replicated.local_state();
         let current = published.state.keyring().cloned();
         let left = self.ask(move |keeper| keeper.retire(current.as_deref(), terms.newest)).await?;
-        set_keyring(door, &published, left, true).await?;
+        set_keyring(door, MadeOf::of(&published), left, true).await?;
         tracing::info!(before = terms.newest, "older barrier terms are retired");
         self.fence = None;
         Ok(false)
@@ -290,17 +293,31 @@ impl Turns {
     }
 }
 
-/// Puts a keyring that was made of the one in `made_of` in its place.
+/// The keyring that a new one was made of.
+#[derive(Clone, Copy)]
+struct MadeOf {
+    revision: u64,
+    /// Log index of the state that had the keyring.
+    index: u64,
+}
+
+impl MadeOf {
+    fn of(published: &Published) -> Self {
+        let revision = published.state.keyring().map_or(0, |keyring| keyring.revision);
+        Self { revision, index: published.applied_index }
+    }
+}
+
+/// Puts a new keyring in the place of the one that it was made of.
 async fn set_keyring<R: Replicated>(
     door: &Door<R>,
-    made_of: &Published,
+    made_of: MadeOf,
     changed: ChangedTerms,
     retires: bool,
 ) -> Result<(), String> {
-    let revision = made_of.state.keyring().map_or(0, |keyring| keyring.revision) + 1;
     let ChangedTerms { sealed, terms } = changed;
-    let set = SetKeyring { revision, sealed: sealed.into(), terms: terms.into(), retires };
-    propose(door, made_of.applied_index, Command::SetKeyring(set)).await.map(drop)
+    let set = SetKeyring { revision: made_of.revision + 1, sealed: sealed.into(), terms: terms.into(), retires };
+    propose(door, made_of.index, Command::SetKeyring(set)).await.map(drop)
 }
 
 /// Records that the members have sealed under a term. A member that does not say counts as the busiest of those that

@@ -111,8 +111,11 @@ impl TrailSource for OfPeers {
         Ok(parcels.into_iter().map(parcel).collect())
     }
 
-    fn verify(&self, state: &State) -> io::Result<Vec<TrailChain>> {
-        self.trail.verify(&anchors(state)).map_err(io::Error::other)
+    fn verify(&self, state: State) -> io::Result<Vec<TrailChain>> {
+        let anchors = anchors(&state);
+        // A long trail takes hours, and would keep every secret of this state in memory.
+        drop(state);
+        self.trail.verify(&anchors).map_err(io::Error::other)
     }
 }
 

@@ -445,7 +445,7 @@ impl TrailSource for FullTrail {
         Err(io::ErrorKind::StorageFull.into())
     }
 
-    fn verify(&self, _: &State) -> io::Result<Vec<TrailChain>> {
+    fn verify(&self, _: State) -> io::Result<Vec<TrailChain>> {
         Err(io::ErrorKind::StorageFull.into())
     }
 }

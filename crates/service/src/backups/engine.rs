@@ -38,12 +38,15 @@ pub(super) async fn run(door: Weak<Door<Replica>>) {
         tokio::time::sleep(LOOK_EVERY).await;
         let Some(door) = door.upgrade() else { return };
         let published = door.replicated.local_state();
-        let (schedule, progress) = (published.state.backup_schedule(), published.state.backup_progress());
-        let Some(schedule) = schedule.filter(|_| door.replicated.leading_term().is_some()) else {
+        let (schedule, progress) =
+            (published.state.backup_schedule().cloned(), published.state.backup_progress().cloned());
+        // An upload may take hours, and would keep every secret of this state in memory.
+        drop(published);
+        let Some(schedule) = schedule.as_ref().filter(|_| door.replicated.leading_term().is_some()) else {
             (was_overdue, full) = (false, None);
             continue;
         };
-        let (progress, now) = (progress.map(Arc::as_ref), door.clock.now());
+        let (progress, now) = (progress.as_deref(), door.clock.now());
         let overdue = is_overdue(schedule, progress, now);
         if overdue && !was_overdue {
             let why = progress.and_then(|progress| progress.failure.as_ref()).map(|failure| &*failure.reason);

@@ -37,8 +37,8 @@ pub(super) async fn run(door: Weak<Door<Replica>>) {
             seen = Seen::default();
             continue;
         }
-        let (published, now) = (door.replicated.local_state(), door.clock.now());
-        if is_any_due(&published.state, &seen, now)
+        let now = door.clock.now();
+        if is_any_due(&door.replicated.local_state().state, &seen, now)
             && let Some(next) = take_turn(&door, seen.at, now).await
         {
             seen = next;
@@ -67,7 +67,7 @@ fn is_due(alarm: &Alarm, last: Timestamp, now: Timestamp, have_changed: bool) ->
 /// Evaluates the alarms that are due; `None` if it has to be done again.
 async fn take_turn(door: &Door<Replica>, last: Timestamp, now: Timestamp) -> Option<Seen> {
     let published = door.replicated.read_barrier(Instant::now() + limits::REQUEST_DEADLINE).await.ok()?;
-    let alarms = published.state.monitoring().clone();
+    let alarms = published.state.monitoring().only_alarms();
     let changes = tasks::blocking(move || changes(&published.state, last, now)).await.ok()?;
     let proposed = stream::iter(changes).map(|change| propose(door, change)).buffer_unordered(CHANGES_AT_ONCE);
     let are_made: Vec<bool> = proposed.collect().await;

@@ -79,7 +79,7 @@ impl<R: Replicated + 'static> Run<R> {
             false => RotationChange::Begin { counted_from, until: window.end },
         };
         // Refused is what was planned on a state that was behind.
-        self.propose(&published, secret, &token, change).await?.outcome.map(drop).map_err(|_| Interrupted)
+        self.propose(published.applied_index, secret, &token, change).await?.outcome.map(drop).map_err(|_| Interrupted)
     }
 
     /// Goes on with a rotation that has failed and must not be left as it is.
@@ -104,7 +104,7 @@ impl<R: Replicated + 'static> Run<R> {
             // A person has cancelled the rotation in the meantime.
             return Ok(());
         }
-        self.change(&published, secret, &job.token, change).await.map(drop)
+        self.change(published.applied_index, secret, &job.token, change).await.map(drop)
     }
 
     /// Returns whether the last rotation has to be rolled back before there is another one.
@@ -115,7 +115,7 @@ impl<R: Replicated + 'static> Run<R> {
     async fn go_on(&mut self) -> Result<(), Interrupted> {
         let mut published = self.current().await?;
         loop {
-            let state = &published.state;
+            let (state, index) = (&published.state, published.applied_index);
             let job = state.rotation_job(self.secret).filter(|job| job.is_under_way());
             let (Some(job), Some(secret)) = (job, state.secret(self.secret)) else { return Ok(()) };
             if self.settings.waits_until(job, self.door.clock.now()).is_some() {
@@ -124,10 +124,13 @@ impl<R: Replicated + 'static> Run<R> {
             // The rotation was cancelled, and taken up again by a node that had not seen the secret's newer value.
             let is_of_job = job.task == RotationTask::Rotate && secret.rotating() == Some(&job.token);
             if is_of_job && self.must_go_back(state, secret) {
-                published = self.change(&published, secret, &job.token, RotationChange::RollBack).await?;
+                published = self.change(index, secret, &job.token, RotationChange::RollBack).await?;
                 continue;
             }
-            let change = match self.step(&published, secret, job).await {
+            let (function, secret, job) = (function_of(&self.door, state, secret), secret.clone(), job.clone());
+            // A step may take an hour, and would keep every secret of this state in memory.
+            drop(published);
+            let change = match self.step(index, function, &secret, &job).await {
                 Ok(()) => RotationChange::Done(job.step),
                 Err(failure) => {
                     if matches!(job.step, Step::SetSecret | Step::FinishSecret) {
@@ -136,10 +139,10 @@ impl<R: Replicated + 'static> Run<R> {
                     }
                     // The step may have failed only because this node does not lead any more.
                     self.current().await?;
-                    self.failed(job, &failure)
+                    self.failed(&job, &failure)
                 }
             };
-            published = self.change(&published, secret, &job.token, change).await?;
+            published = self.change(index, &secret, &job.token, change).await?;
             self.is_alone = true;
         }
     }
@@ -160,14 +163,21 @@ impl<R: Replicated + 'static> Run<R> {
         RotationChange::Failed { step: job.step, reason: reason.into(), retry_at }
     }
 
-    async fn step(&self, published: &Published, secret: &Secret, job: &RotationJob) -> Result<(), Failure> {
-        let function = function_of(&self.door, &published.state, secret)?;
+    /// Takes the next step of a job that was read at a log index.
+    async fn step(
+        &self,
+        index: u64,
+        function: Result<Function, Failure>,
+        secret: &Secret,
+        job: &RotationJob,
+    ) -> Result<(), Failure> {
+        let function = function?;
         if job.task == RotationTask::RollBack && !function.is_built_in {
             return Err(Failure::new("only a built-in rotator can go back to AWSCURRENT"));
         }
         let store = SecretStore::new(self.door.clone(), self.term, secret, job, &function);
         if job.task == RotationTask::Test {
-            self.make_sample(published, secret, job, &store).await?;
+            self.make_sample(index, secret, job, &store).await?;
         }
         self.invoke(&function, &store, secret, job, job.step).await?;
         if job.step != Step::FinishSecret {
@@ -178,6 +188,7 @@ impl<R: Replicated + 'static> Run<R> {
         if finished.is_some_and(|secret| secret.holder(&StagingLabel::Current) != Some(&job.token)) {
             return Err(Failure::new("after finishSecret, AWSCURRENT is not on the version of the rotation"));
         }
+        drop(published);
         if function.is_built_in { self.check_current(&function, &store, secret, job).await } else { Ok(()) }
     }
 
@@ -221,13 +232,13 @@ impl<R: Replicated + 'static> Run<R> {
     /// Gives a test its version, with the value of AWSCURRENT.
     async fn make_sample(
         &self,
-        published: &Published,
+        index: u64,
         secret: &Secret,
         job: &RotationJob,
         store: &SecretStore<R>,
     ) -> Result<(), Failure> {
         if secret.rotating() != Some(&job.token) {
-            let sampled = self.propose(published, secret, &job.token, RotationChange::Sample).await;
+            let sampled = self.propose(index, secret, &job.token, RotationChange::Sample).await;
             let sampled = sampled.map_err(|Interrupted| Failure::new("there is no quorum"))?;
             sampled.outcome.map_err(|refusal| match refusal {
                 Refusal::Api(error) => Failure::new(error.message),
@@ -250,27 +261,28 @@ impl<R: Replicated + 'static> Run<R> {
     /// Records the result of a step, and returns a state that has it. Changes that came in the meantime show there.
     async fn change(
         &self,
-        published: &Published,
+        index: u64,
         secret: &Secret,
         token: &VersionId,
         change: RotationChange,
     ) -> Result<Arc<Published>, Interrupted> {
-        let written = self.propose(published, secret, token, change).await?;
+        let written = self.propose(index, secret, token, change).await?;
         let local = self.door.replicated.local_state();
         // Then it has all that was acknowledged before, and needs no barrier.
         if local.applied_index >= written.index { self.if_leading(local) } else { self.current().await }
     }
 
+    /// Proposes a change that was decided on the state of a log index.
     async fn propose(
         &self,
-        published: &Published,
+        index: u64,
         secret: &Secret,
         token: &VersionId,
         change: RotationChange,
     ) -> Result<Receipt, Interrupted> {
         let command = ChangeRotation { target: secret.arn.clone(), token: token.clone(), change };
         // The policy of the secret is not what this was decided on, so no change of it stands in the way.
-        let decided_at = self.door.replicated.local_state().applied_index.max(published.applied_index);
+        let decided_at = self.door.replicated.local_state().applied_index.max(index);
         let proposal = Proposal {
             id: ProposalId::new(decided_at, key_service::random()),
             principal: Principal::System,
