@@ -243,7 +243,7 @@ pub fn serve(
 
 /// The same for a node that may lose its place in the cluster. Once `retired` is cancelled, each client is asked to
 /// leave, and clients of gRPC cannot connect again: whatever way they choose among nodes, they leave this one out.
-/// Clients of HTTP/1.1, and those that offer [`OWN_H2`](crate::tls::OWN_H2), still get answers.
+/// Clients of HTTP/1.1, and those that offer [`OWN_H2`], still get answers.
 pub fn serve_until_retired(
     listener: TcpListener,
     tls: &ServerTls,
