@@ -12,9 +12,8 @@
 //! What a command, a record or a member that is new may do depends on the level of the state: see `level.rs`.
 //!
 //! # Records
-//! The state is stored as records, each written when it has changed. A new kind of record touches five files: one of
-//! its own, with the type and its `Stored`; this one; `state.rs`, which holds its `Table`; the list in `record.rs`; and
-//! `storage.proto`, whose message has the same members. `crates/README.md` has the steps.
+//! The state is stored as records, each written when it has changed. `crates/README.md` has the steps for a new kind
+//! of record.
 
 #![warn(missing_docs, clippy::iter_over_hash_type, clippy::float_arithmetic)]
 
