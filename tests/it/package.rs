@@ -22,7 +22,7 @@ fn pack(program: &Path, date: &str, out: &Path) {
     dist.run().unwrap().success().unwrap();
 }
 
-/// `.cargo/config.toml` lowers rustc's level of this protection, and has the linker make up for that.
+/// `.cargo/config.toml` asks rustc for partial RELRO, and the linker for the rest of it.
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
 fn the_programs_table_of_addresses_is_read_only() {

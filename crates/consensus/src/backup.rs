@@ -2,7 +2,7 @@
 //!
 //! The node that is asked passes the read barrier first, so a backup has everything that was acknowledged before. A
 //! leader has a follower make it, the one that is least behind, since writes need the leader's time; only if none can,
-//! the leader does it itself. The state is taken at one log index and costs nothing to hold.
+//! the leader does it itself. The state is taken at one log index, without a copy.
 //!
 //! The node that makes a full backup for a schedule remembers its state for a while, and makes the increments to it.
 //! That costs the memory of the records that have changed since. A node that does not remember makes a full backup.

@@ -32,7 +32,8 @@ type Payload = EntryPayload<SealedCommand, NodeId, Node>;
 /// A state with the log index that it shows.
 ///
 /// A state keeps all its records in memory, also those that were replaced or deleted since. The last checkpoint does so
-/// for some minutes in any case. A task that may wait longer takes the records that it needs, and drops the state.
+/// for some minutes in any case. A task that may wait longer takes the records that it needs, and drops the state. Only
+/// the maker of a full backup keeps its state for long, to make the increments (`backup.rs`).
 #[derive(Clone, Debug)]
 pub struct Published {
     /// The state; a clone is O(1).

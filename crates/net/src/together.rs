@@ -1,9 +1,11 @@
 //! Small answers of one HTTP/2 connection, which leave in one write.
 //!
-//! The crate `h2` asks a stream at the start whether it takes several slices at once. If it does, `h2` copies no frame
-//! of 256 bytes or more, and makes a system call and a TLS record for each. Nearly every answer with a secret is that
-//! large. Otherwise `h2` gathers frames of up to 1 KiB in its buffer. It asks again before each write, so larger frames
-//! still leave with their heads and without a copy.
+//! The crate `h2` asks a stream at the start whether it takes several slices at once. If it does, `h2` makes a system
+//! call and a TLS record for each frame of 256 bytes or more. Nearly every answer with a secret is that large.
+//! Otherwise `h2` gathers frames below 1 KiB in its buffer. It asks again before each write, so a larger frame still
+//! leaves in one write with its head.
+//!
+//! `h2` does not wipe its buffer. Up to 1 KiB of each answer stays there until later answers overwrite it.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -140,7 +142,7 @@ mod tests {
 
     #[tokio::test]
     async fn small_answers_share_a_write() {
-        assert_eq!(writes(500, false).await, ANSWERS, "`h2` gathers them by itself, so this file has no use");
+        assert_eq!(writes(500, false).await, ANSWERS, "if `h2` gathers them by itself, delete this file");
         assert_eq!(writes(500, true).await, 1);
     }
 

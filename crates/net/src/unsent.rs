@@ -57,7 +57,7 @@ impl Unsent {
         Arc::new(Self { room, waiting: Mutex::default() })
     }
 
-    /// Counts an answer until its last byte is sent or given up.
+    /// Counts an answer until its last byte is given up, or copied into the bounded buffers of its connection.
     pub(crate) fn keep(self: &Arc<Self>, answer: Response<Body>) -> Result<Response<Body>, NoRoom> {
         if answer.extensions().get::<Endless>().is_some() {
             let (line, leisure) =

@@ -572,7 +572,7 @@ fn is_read_only(name: &str) -> bool {
         "Validate",
         "Verify",
     ];
-    // Each request asks several times, and the first letter rules out most names without a call.
+    // This runs several times for each request. The first letter rules out most names without a call.
     let begins_with = |read: &&str| name.as_bytes().first() == read.as_bytes().first() && name.starts_with(read);
     name != "GetSessionToken" && READS.iter().any(begins_with)
 }
