@@ -38,14 +38,13 @@ async fn a_write_is_synced_on_the_leader_and_on_a_follower_before_it_is_acknowle
         Strace::attach(strace, pid, &calls, &["-e", SLOW_SYNC]).unwrap()
     };
     let watched = [watch(quorum[0].pid), watch(quorum[1].pid)];
-    for count in 1..=PUTS {
+    for count in 0..=PUTS {
         let put = requests::put_secret_value("synced", &Uuid::new_v4().to_string(), &count.to_string());
         client.put_secret_value(put).await.unwrap();
     }
     let [of_leader, of_follower] = watched.map(|strace| strace.finish().unwrap());
 
-    let answers = answers(&of_leader, &quorum[0]);
-    assert_eq!(answers.len(), PUTS, "one answer for each write");
+    let answers = answers(&of_leader, &quorum[0], PUTS);
     for (node, calls) in quorum.iter().zip([&of_leader, &of_follower]) {
         let synced = must_be_synced_before(&answers, calls, &node.data_dir.join("log"));
         println!("node {}: {synced} writes of the log were synced before {PUTS} acknowledgements", node.id);
@@ -54,12 +53,17 @@ async fn a_write_is_synced_on_the_leader_and_on_a_follower_before_it_is_acknowle
     cluster.settled().await.unwrap();
 }
 
-/// The times when a node began to write its answers to clients.
-pub(crate) fn answers(calls: &[Call], node: &Node) -> Vec<u64> {
+/// The times when a node began to write its first `count` answers to clients.
+///
+/// The client must have made one more request: it can have its last answer before strace has noted the end of the call.
+pub(crate) fn answers(calls: &[Call], node: &Node, count: usize) -> Vec<u64> {
     let ours = format!("TCP:[{}->", node.client_addr);
     let to_clients = |call: &&Call| call.descriptor().is_some_and(|connection| connection.starts_with(&ours));
     let answers = calls.iter().filter(to_clients).filter(|call| call.result >= Some(ANSWER_BYTES));
-    answers.map(|call| call.began).collect()
+    let mut times: Vec<u64> = answers.map(|call| call.began).collect();
+    assert!((count..=count + 1).contains(&times.len()), "{} answers to {} requests", times.len(), count + 1);
+    times.truncate(count);
+    times
 }
 
 /// Demands that something was written to a log and synced before each answer, and after the one before it. Returns the
