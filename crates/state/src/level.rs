@@ -31,7 +31,7 @@ impl Level {
     /// The level of a state that names none.
     pub const FIRST: Self = Self(1);
     /// The level that this release brings.
-    pub const NEWEST: Self = Self(2);
+    pub const NEWEST: Self = Self(3);
 
     /// The level after this one.
     #[must_use]
