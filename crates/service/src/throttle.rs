@@ -23,12 +23,13 @@
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, Hash, RandomState};
-use std::net::{IpAddr, Ipv6Addr};
+use std::net::IpAddr;
 use std::num::NonZeroU32;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
+use tasks::Source;
 use types::{ApiError, ErrorCode, Principal, limits};
 
 use crate::caller::{Caller, Credential};
@@ -136,7 +137,7 @@ impl Throttle {
     /// # Errors
     /// Throttling after too many failures.
     pub(crate) fn enter_claim(&self, caller: &Caller, claimed: &impl Hash) -> Result<Claim, ApiError> {
-        let name = self.failures.name(&(caller.peer.map(network), claimed));
+        let name = self.failures.name(&(caller.peer.map(Source::from), claimed));
         self.must_not_guess(caller, || name, || self.vouched.look(name, |_| true))?;
         Ok(Claim(name))
     }
@@ -209,24 +210,16 @@ impl Throttle {
             Credential::Nothing => "",
             Credential::Signature(check) => check.access_key_id().as_str(),
         };
-        self.failures.name(&(caller.peer.map(network), named))
+        self.failures.name(&(caller.peer.map(Source::from), named))
     }
 
     fn address(&self, peer: Option<IpAddr>) -> u64 {
-        self.failures.name(&peer.map(network))
+        self.failures.name(&peer.map(Source::from))
     }
 
     /// Nanoseconds since the start.
     fn clock(&self, at: Instant) -> u64 {
         u64::try_from(at.saturating_duration_since(self.begun).as_nanos()).unwrap_or(u64::MAX)
-    }
-}
-
-/// The part of an address that one client has: all of IPv4's, and the network of IPv6's, in which hosts choose freely.
-fn network(address: IpAddr) -> IpAddr {
-    match address.to_canonical() {
-        IpAddr::V4(address) => IpAddr::V4(address),
-        IpAddr::V6(address) => IpAddr::V6(Ipv6Addr::from_bits(address.to_bits() & !u128::from(u64::MAX))),
     }
 }
 
@@ -609,15 +602,6 @@ mod tests {
         assert!(throttled(throttle.enter_claim(&here, &"new")));
         assert!(!throttled(throttle.enter_claim(&here, &"good")));
         assert!(!throttled(throttle.enter_claim(&there, &"new")));
-    }
-
-    #[test]
-    fn hosts_of_one_network_are_one_address() {
-        let of = |text: &str| network(text.parse().unwrap());
-        assert_eq!(of("2001:db8:1:2::1"), of("2001:db8:1:2:ffff::9"));
-        assert_ne!(of("2001:db8:1:2::1"), of("2001:db8:1:3::1"));
-        assert_eq!(of("::ffff:10.0.0.1"), of("10.0.0.1"));
-        assert_ne!(of("10.0.0.1"), of("10.0.0.2"));
     }
 
     #[test]

@@ -1,12 +1,15 @@
-//! Tasks in the background, and work that blocks a thread.
+//! Background tasks, blocking work, and the [`FairPool`] that shares a node's capacity between its clients.
 //!
 //! Tokio compiles the whole life of a task again for each type of future, and once more for each kind of scheduler. The
 //! functions here put the work into a box first, so that this is done once. The price is one allocation for a task.
+
+mod fair_pool;
 
 use std::any::Any;
 use std::pin::Pin;
 use std::{error, fmt};
 
+pub use fair_pool::{Exhausted, FairPool, Permit, PoolKey, PoolLimits, Source};
 use tokio::task::JoinHandle;
 
 /// Runs a task in the background. The task goes on if its handle is dropped.
