@@ -1,9 +1,12 @@
 //! The use cases over a cluster in one process: `apply` is the real one, only the log is missing.
 
 mod access_keys;
+mod audit_resources;
 mod authorities;
 mod batch;
+mod budgets;
 mod certificates;
+mod credentials;
 mod door;
 mod explain;
 mod facts;
@@ -15,6 +18,7 @@ mod metrics;
 mod naive;
 mod people;
 mod policies;
+mod privileges;
 mod quotas;
 mod random;
 mod records;
