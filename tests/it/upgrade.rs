@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use client::{CreateSecret, SecretValue};
 use rustix::process::Signal;
+use state::Level;
 use testkit::process::{is_alive, signal};
 use testkit::{Cluster, Finished, PATIENCE, Provision, until, until_async};
 use tokio::task::JoinSet;
@@ -17,8 +18,6 @@ use tokio::task::JoinSet;
 use crate::load::{Load, read_all};
 use crate::refused_starts::files;
 
-/// Has a node behave like one of the release before levels.
-const BEFORE_LEVELS: [(&str, &str); 1] = [("CONCLAVE_MAX_LEVEL", "1")];
 /// The program of the release before; `cargo xtask previous` builds it.
 const PREVIOUS: &str = "CONCLAVE_PREVIOUS";
 const WRITERS: usize = 8;
@@ -146,21 +145,41 @@ async fn rise_without_a_leader(cluster: &Cluster, new: Release<'_>, round: u32) 
     new.start(cluster, leader);
     cluster.settled().await.unwrap();
     until_async("the level to rise", PATIENCE, async || Ok(client.finalize_upgrade().await.ok())).await.unwrap();
-    all_have(cluster, 2).await;
+    all_have(cluster, Level::NEWEST.0).await;
+}
+
+/// Downgrades the cluster from the newest level, one level at a time.
+async fn revert_to(cluster: &Cluster, new: Release<'_>, level: u32) {
+    for lower in (level..Level::NEWEST.0).rev() {
+        new.upgrade(cluster, "revert").success().unwrap();
+        all_have(cluster, lower).await;
+    }
 }
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_is_upgraded_node_by_node_and_goes_back_while_clients_go_on() {
+async fn rolling_upgrade_and_rollback_from_the_first_level() {
+    upgrade_and_roll_back(Level::FIRST.0).await;
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn rolling_upgrade_and_rollback_from_the_previous_level() {
+    upgrade_and_roll_back(Level::NEWEST.0 - 1).await;
+}
+
+/// Upgrades a cluster node by node and rolls it back, under load. This build plays the old release, limited to `level`.
+async fn upgrade_and_roll_back(level: u32) {
+    let max_level = level.to_string();
+    let limited = [("CONCLAVE_MAX_LEVEL", max_level.as_str())];
     let rises = std::env::var("CONCLAVE_TEST_RISES").map_or(RISES, |count| count.parse().unwrap());
-    let cluster = Cluster::start_with(3, &BEFORE_LEVELS).unwrap();
+    let cluster = Cluster::start_with(3, &limited).unwrap();
     let binary = cluster.provision().binary().to_owned();
-    let (old, new) =
-        (Release { binary: &binary, settings: &BEFORE_LEVELS }, Release { binary: &binary, settings: &[] });
+    let (old, new) = (Release { binary: &binary, settings: &limited }, Release { binary: &binary, settings: &[] });
     let ids = cluster.ids().unwrap();
     let last = ids[2];
     new.replace(&cluster, ids[0]).await;
-    changes::leave_equal_states(&cluster).await.unwrap();
+    changes::leave_equal_states(&cluster, "mixed").await.unwrap();
 
     // Up, back, and up again.
     let clients = Clients::start(&cluster).await;
@@ -169,7 +188,10 @@ async fn a_cluster_is_upgraded_node_by_node_and_goes_back_while_clients_go_on() 
         clients.go_on().await;
     }
     let status = new.upgrade(&cluster, "status").success().unwrap();
-    assert!(status.starts_with("level 1. ") && status.ends_with(&format!(". Next: node {last}\n")), "{status}");
+    assert!(
+        status.starts_with(&format!("level {level}. ")) && status.ends_with(&format!(". Next: node {last}\n")),
+        "{status}"
+    );
     let refused = |reason: &str| {
         let finished = new.upgrade(&cluster, "finalize");
         assert!(finished.code == Some(1) && finished.stderr.contains(reason), "{finished:?}");
@@ -184,16 +206,14 @@ async fn a_cluster_is_upgraded_node_by_node_and_goes_back_while_clients_go_on() 
         rise_without_a_leader(&cluster, new, round).await;
         clients.go_on().await;
         if round + 1 < rises {
-            new.upgrade(&cluster, "revert").success().unwrap();
-            all_have(&cluster, 1).await;
+            revert_to(&cluster, new, level).await;
         }
     }
 
-    old.must_not_start(&cluster, last, "this data has level 2: conclave ");
+    old.must_not_start(&cluster, last, &format!("this data has level {}: conclave ", Level::NEWEST));
     new.start(&cluster, last);
     cluster.settled().await.unwrap();
-    new.upgrade(&cluster, "revert").success().unwrap();
-    all_have(&cluster, 1).await;
+    revert_to(&cluster, new, level).await;
     for id in ids {
         old.replace(&cluster, id).await;
     }
@@ -211,7 +231,7 @@ async fn the_previous_release_is_upgraded_and_put_back_while_clients_go_on() {
     let cluster = Cluster::start_build(&previous, 3, &[]).unwrap();
     let ids = cluster.ids().unwrap();
     new.replace(&cluster, ids[0]).await;
-    changes::leave_equal_states(&cluster).await.unwrap();
+    changes::leave_equal_states(&cluster, "mixed").await.unwrap();
     let clients = Clients::start(&cluster).await;
     for release in [new, old, new] {
         for id in &ids {
@@ -222,8 +242,8 @@ async fn the_previous_release_is_upgraded_and_put_back_while_clients_go_on() {
 
     new.upgrade(&cluster, "finalize").success().unwrap();
     clients.go_on().await;
-    // A release before levels has no words for them.
-    old.must_not_start(&cluster, ids[0], "");
+    changes::leave_equal_states(&cluster, "finalized").await.unwrap();
+    old.must_not_start(&cluster, ids[0], &format!("this data has level {}: conclave ", Level::NEWEST));
     new.start(&cluster, ids[0]);
     cluster.settled().await.unwrap();
     new.upgrade(&cluster, "revert").success().unwrap();
@@ -232,4 +252,6 @@ async fn the_previous_release_is_upgraded_and_put_back_while_clients_go_on() {
     }
     clients.go_on().await;
     clients.end(&cluster).await;
+    // The old release can read and verify the audit records that the new one wrote.
+    cluster.program(&previous).args(["audit", "verify"]).run().unwrap().success().unwrap();
 }

@@ -6,28 +6,30 @@
 use std::io::Write;
 use std::path::Path;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use clap::Args;
 
 use crate::step::{Step, target};
 
 /// Name of the steps in messages.
 const NAME: &str = "previous release";
+/// The commit of release 0.2.0.
+const LAST_RELEASE: &str = "02a9ccf3";
 
 #[derive(Debug, Args)]
 pub(crate) struct PreviousArgs {
-    /// Revision to build [default: the last tag].
-    revision: Option<String>,
+    /// Revision to build.
+    #[arg(default_value = LAST_RELEASE)]
+    revision: String,
 }
 
 /// Builds a revision and prints the path of the program, for `CONCLAVE_PREVIOUS`.
 pub(crate) fn run(args: &PreviousArgs) -> Result<()> {
-    let revision = args.revision.clone().map_or_else(last_tag, Ok)?;
     let target = target()?;
     let directory = target.join("previous");
     let (tree, binary) = (directory.join("tree"), directory.join("conclave"));
     std::fs::create_dir_all(&directory)?;
-    check_out(&revision, &tree)?;
+    check_out(&args.revision, &tree)?;
     // The usual place keeps the usual program: a test that is started meanwhile must not get this one.
     Step::cargo(NAME)
         .args(["rustc", "--package", "conclave", "--bin", "conclave", "--locked", "--manifest-path"])
@@ -38,12 +40,6 @@ pub(crate) fn run(args: &PreviousArgs) -> Result<()> {
         .run()?;
     ensure!(binary.is_file(), "{NAME}: there is no {}", binary.display());
     Ok(writeln!(std::io::stdout().lock(), "{}", binary.display())?)
-}
-
-fn last_tag() -> Result<String> {
-    let (found, printed) = Step::new(NAME, "git").args(["describe", "--tags", "--abbrev=0"]).capture()?;
-    let tag = printed.lines().next().filter(|_| found);
-    tag.map(str::to_owned).context("there is no tag: name a revision, `cargo xtask previous REVISION`")
 }
 
 /// Has the work tree show a revision.

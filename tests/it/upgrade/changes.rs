@@ -16,14 +16,14 @@ const RESOURCE_POLICY: &str = r#"{"Version":"2012-10-17","Statement":{"Effect":"
     "Principal":{"AWS":"arn:aws:iam::123456789012:root"},"Action":"secretsmanager:DescribeSecret","Resource":"*"}}"#;
 
 /// Makes all kinds of changes through each node in turn, and demands one digest on all nodes afterwards.
-pub(super) async fn leave_equal_states(cluster: &Cluster) -> Result<()> {
+pub(super) async fn leave_equal_states(cluster: &Cluster, prefix: &str) -> Result<()> {
     let mut callers = Vec::new();
     for id in cluster.ids()? {
         callers.push(Caller::new(&cluster.signed(id)?).await?);
     }
     let nodes = callers.len();
     for round in 0..count("CONCLAVE_TEST_MIXED_ROUNDS", ROUNDS) {
-        let (name, caller) = (format!("mixed-{round}"), &mut callers[round % nodes]);
+        let (name, caller) = (format!("{prefix}-{round}"), &mut callers[round % nodes]);
         let made = caller.ask(&Call::kms("CreateKey", &json!({}))).await?.json()?;
         let key = made["KeyMetadata"]["KeyId"].as_str().unwrap_or_default();
         for call in of_secret(&name, key).into_iter().chain(of_key(&name, key)).chain(of_user(&name)) {

@@ -55,7 +55,7 @@ async fn the_level_rises_when_all_can_and_falls_until_the_old_program_starts_aga
     cluster.write(3, "through-the-old-one").await;
     look_of_leader(&cluster).await;
     let said = refused(cluster.node(1).finalize_upgrade().await);
-    assert!(said.contains("node 3 runs conclave test, which knows level 1 and not level 2"), "{said}");
+    assert!(said.contains("node 3 runs conclave test, which knows level 1 and not level 3"), "{said}");
     assert!(refused(cluster.node(1).hold_upgrade().await).contains("level 1 cannot be held"));
     until_all_have(&cluster, Level::FIRST).await;
 
@@ -64,7 +64,8 @@ async fn the_level_rises_when_all_can_and_falls_until_the_old_program_starts_aga
     until_all_have(&cluster, SECOND).await;
     let held = cluster.node(2).hold_upgrade().await.unwrap();
     assert!(held.held && held.level == SECOND);
-    assert_eq!(cluster.node(2).finalize_upgrade().await.unwrap().level, SECOND);
+    assert_eq!(cluster.node(2).finalize_upgrade().await.unwrap().level, Level::NEWEST);
+    assert_eq!(cluster.node(2).revert_upgrade(Level::NEWEST).await.unwrap().level, SECOND);
 
     // The old program finds the level before anything else, and no such node is added.
     Box::pin(cluster.stop_node(3)).await;
@@ -137,5 +138,5 @@ async fn members_compare_their_states_each_hour_and_a_difference_keeps_the_level
     assert!(said.starts_with("node 3 has another state"), "{said}");
 
     tell(right, &[]).await;
-    assert_eq!(cluster.node(1).finalize_upgrade().await.unwrap().level, SECOND);
+    assert_eq!(cluster.node(1).finalize_upgrade().await.unwrap().level, Level::NEWEST);
 }

@@ -96,8 +96,9 @@ impl Node {
     /// The same at the newest level.
     pub(crate) fn at_newest_level() -> Self {
         let mut node = Self::new();
-        let rise = SetLevel { from: Level::FIRST, to: Level::NEWEST, held: false };
-        node.run(Command::SetLevel(rise)).unwrap();
+        for from in (Level::FIRST.0..Level::NEWEST.0).map(Level) {
+            node.run(Command::SetLevel(SetLevel { from, to: from.next(), held: false })).unwrap();
+        }
         node
     }
 
