@@ -9,6 +9,7 @@ mod dist;
 mod previous;
 mod prove;
 mod provision;
+mod scripts;
 mod step;
 mod test;
 
