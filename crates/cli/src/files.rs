@@ -5,6 +5,7 @@ mod jwks;
 mod lookalikes;
 mod policy;
 mod text;
+mod toml_file;
 
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io::{self, Write};
@@ -14,10 +15,10 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 
 pub(crate) use jwks::read_jwks;
-pub use lookalikes::lookalike_in;
 pub(crate) use policy::{policy_of, read_policy};
 pub use text::read_text;
 pub(crate) use text::{decode, read_text_from};
+pub use toml_file::parse_toml;
 
 /// The access to a file by other users of the machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

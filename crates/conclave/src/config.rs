@@ -636,7 +636,7 @@ impl Config {
     }
 
     fn parse(text: &str, environment: impl Iterator<Item = (String, String)>) -> anyhow::Result<Self> {
-        let mut table: Table = text.parse().map_err(|error| not_toml(text, error))?;
+        let mut table: Table = files::parse_toml(text)?;
         let mut credentials_dir = None;
         for (name, value) in environment {
             if name == CREDENTIALS_VARIABLE {
@@ -673,16 +673,6 @@ impl Config {
         anyhow::ensure!(config.node.worker_threads > 0, "[node] worker_threads: at least 1");
         Ok(config)
     }
-}
-
-/// The error of a text that is no TOML. It names a character that a person does not see in the line at fault.
-fn not_toml(text: &str, error: toml::de::Error) -> anyhow::Error {
-    let at = error.span().map_or(0, |span| span.start);
-    let before = text.get(..at).unwrap_or_default();
-    let number = before.matches('\n').count();
-    let found = text.lines().nth(number).and_then(files::lookalike_in);
-    let what = found.map_or("not TOML".to_owned(), |found| format!("line {} has {found}", number + 1));
-    anyhow::Error::from(error).context(what)
 }
 
 fn one_per_core() -> usize {

@@ -63,9 +63,9 @@ pub enum PkiError {
     /// The authority may not sign other authorities.
     #[error("the authority may not vouch for another one")]
     NoVoucher,
-    /// The text holds no key that can sign.
+    /// The text holds no key that can sign. The parser's error is not kept, because it can quote the input.
     #[error("the authority's private key cannot be read")]
-    Key(#[source] rcgen::Error),
+    Key,
     /// The key is not the certificate's.
     #[error("the private key does not belong to the certificate")]
     KeyMismatch,
@@ -261,7 +261,7 @@ impl CertificateAuthority {
     /// [`PkiError`] when either cannot be read, the certificate may not sign, or the key is of another one.
     pub fn from_pem(certificate: &str, key: PrivateKeyPem) -> Result<Self, PkiError> {
         let der = CertificateDer::from_pem_slice(certificate.as_bytes()).map_err(|_| PkiError::Certificate)?;
-        let pair = Zeroizing::new(KeyPair::from_pem(key.expose_secret()).map_err(PkiError::Key)?);
+        let pair = Zeroizing::new(KeyPair::from_pem(key.expose_secret()).map_err(|_| PkiError::Key)?);
         let (_, parsed) = X509Certificate::from_der(&der).map_err(|_| PkiError::Certificate)?;
         if !parsed.is_ca() {
             return Err(PkiError::NotAnAuthority);

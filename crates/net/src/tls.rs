@@ -55,9 +55,14 @@ pub enum TlsError {
     /// The text holds no PEM certificate.
     #[error("the {0} holds no certificate")]
     NoCertificate(&'static str),
-    /// The text is not PEM.
-    #[error("the {0} is not PEM")]
-    Pem(&'static str, #[source] pem::Error),
+    /// The text is not PEM. The parser's error is not kept as the source, because it quotes the input.
+    #[error("the {what} is not PEM: {cause}")]
+    Pem {
+        /// The expected content.
+        what: &'static str,
+        /// The problem with the text.
+        cause: &'static str,
+    },
     /// A certificate among the authorities cannot be read.
     #[error("a certificate authority cannot be used")]
     Authority(#[source] rustls::Error),
@@ -316,15 +321,29 @@ pub(crate) fn roots(pem: &str, what: &'static str) -> Result<RootCertStore, TlsE
 
 fn certificates(pem: &str, what: &'static str) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem.as_bytes()).collect();
-    let certificates = certificates.map_err(|source| TlsError::Pem(what, source))?;
+    let certificates = certificates.map_err(|source| not_pem(what, pem, &source))?;
     if certificates.is_empty() { Err(TlsError::NoCertificate(what)) } else { Ok(certificates) }
 }
 
 pub(crate) fn certified_key(certificate: &str, key: &PrivateKeyPem) -> Result<CertifiedKey, TlsError> {
     let chain = certificates(certificate, "certificate")?;
     let key = PrivateKeyDer::from_pem_slice(key.expose_secret().as_bytes())
-        .map_err(|source| TlsError::Pem("private key", source))?;
+        .map_err(|source| not_pem("private key", key.expose_secret(), &source))?;
     CertifiedKey::from_der(chain, key, &PROVIDER).map_err(TlsError::Key)
+}
+
+fn not_pem(what: &'static str, text: &str, error: &pem::Error) -> TlsError {
+    let is_single_line = text.lines().any(|line| line.contains("-----BEGIN") && line.contains("-----END"));
+    let cause = match error {
+        _ if is_single_line => "its line breaks are missing",
+        _ if text.contains("ENCRYPTED") => "it is encrypted",
+        pem::Error::MissingSectionEnd { .. } => "the END line is missing",
+        pem::Error::IllegalSectionStart { .. } => "the BEGIN line is malformed",
+        pem::Error::Base64Decode(_) => "its body is not valid base64",
+        pem::Error::NoItemsFound => "no matching BEGIN line was found",
+        _ => "it cannot be parsed",
+    };
+    TlsError::Pem { what, cause }
 }
 
 pub(crate) fn refused(error: IdentityError) -> rustls::Error {

@@ -230,7 +230,7 @@ fn profile(name: &str) -> anyhow::Result<Profile> {
     let directory = remembered::directory(Environment::of_process());
     let path = directory.context("there is no configuration directory: set HOME or XDG_CONFIG_HOME")?;
     let path = path.join("config.toml");
-    let mut config: Config = toml::from_str(&files::read_text(&path)?)
+    let mut config: Config = files::parse_toml(&files::read_text(&path)?)
         .map_err(|error| Usage(format!("{} cannot be read: {error}", path.display())))?;
     let profile = config.profile.remove(name);
     profile.ok_or_else(|| Usage(format!("{} has no [profile.{name}]", path.display())).into())

@@ -121,7 +121,7 @@ pub(crate) fn look_up(name: &str, environment: Environment<'_>) -> Result<Option
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(format!("cannot read {}: {error}", path.display())),
     };
-    toml::from_str(&text).map(Some).map_err(|error| format!("{} cannot be read: {error}", path.display()))
+    files::parse_toml(&text).map(Some).map_err(|error| format!("{} cannot be read: {error}", path.display()))
 }
 
 /// Remembers a cluster, in the place of another one of that name.

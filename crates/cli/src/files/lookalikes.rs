@@ -1,7 +1,7 @@
 //! Characters that text editors and chats put in the place of others, and that people do not see.
 
 /// The first such character of a line.
-pub fn lookalike_in(line: &str) -> Option<String> {
+pub(super) fn lookalike_in(line: &str) -> Option<String> {
     line.chars().find_map(lookalike)
 }
 

@@ -231,7 +231,7 @@ fn characters_that_only_look_right_are_named_with_their_line() {
         assert!(refused.starts_with(&format!("line {line} has ")) && refused.contains(what), "{refused}");
     }
     let refused = parse(&EXAMPLE.replacen("[node]", "[node", 1), &[]).unwrap_err();
-    assert_eq!(refused.to_string(), "not TOML");
+    assert!(refused.to_string().starts_with("invalid TOML in line "), "{refused}");
 }
 
 #[test]

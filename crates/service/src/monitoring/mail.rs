@@ -52,12 +52,13 @@ pub(super) struct Mailer {
 impl Mailer {
     pub(super) fn new(server: MailServer) -> Result<Self, String> {
         let MailServer { host, port, tls, authorities, login, from, domains } = server;
+        // The parser's error can quote the file, which may also hold a private key.
+        let authorities = authorities.map(|pem| Certificate::from_pem(pem.as_bytes())).transpose();
+        let authorities = authorities.map_err(|_| "ca: the file is not PEM")?;
         let parameters = || {
             let mut builder = TlsParameters::builder(host.clone());
-            if let Some(pem) = &authorities {
-                builder = builder
-                    .certificate_store(CertificateStore::None)
-                    .add_root_certificate(Certificate::from_pem(pem.as_bytes())?);
+            if let Some(authorities) = authorities {
+                builder = builder.certificate_store(CertificateStore::None).add_root_certificate(authorities);
             }
             builder.build()
         };
