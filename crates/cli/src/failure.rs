@@ -9,13 +9,14 @@
 //! | 5 | the node is sealed |
 
 use std::fmt;
-use std::io::{self, Write};
+use std::io;
 use std::process::ExitCode;
 
 use client::{ErrorCode, Refusal};
 use serde_json::{Value, json};
 
 use crate::output::Output;
+use crate::stdio;
 
 const REFUSED: u8 = 1;
 const USAGE: u8 = 2;
@@ -184,13 +185,15 @@ pub(crate) fn report(error: &anyhow::Error, output: Output) -> ExitCode {
         return ExitCode::from(3);
     }
     let told = Told::of(error);
+    // The cluster's messages quote other users' text. Our own may span several lines.
+    let message = if told.refusal.is_some() { stdio::escape(&told.text) } else { told.text.clone() };
     let text = match (output, &told.hint) {
         (Output::Json, _) => told.json().to_string(),
-        (_, Some(hint)) => format!("error: {}\nhint: {hint}", told.text),
-        (_, None) => format!("error: {}", told.text),
+        (_, Some(hint)) => format!("error: {message}\nhint: {hint}"),
+        (_, None) => format!("error: {message}"),
     };
     // A closed stderr must not hide the status.
-    let _closed = writeln!(io::stderr().lock(), "{text}");
+    let _closed = stdio::write_document(&mut stdio::stderr(), &text);
     ExitCode::from(told.status())
 }
 

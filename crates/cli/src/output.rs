@@ -4,12 +4,13 @@
 //! with headings, or a sentence.
 
 use std::env;
-use std::io::{self, IsTerminal, Write};
+use std::io::{self, Write};
 
 use clap::ValueEnum;
 use serde::Serialize;
 
 use crate::failure::Usage;
+use crate::stdio;
 
 /// The variable with the form of answers for which no option is given.
 const VARIABLE: &str = "CONCLAVE_OUTPUT";
@@ -50,7 +51,7 @@ impl Output {
 
     /// Returns whether a person reads the answer, who wants headings.
     pub(crate) fn is_for_a_person(self) -> bool {
-        self == Self::Table || self == Self::Text && io::stdout().is_terminal()
+        self == Self::Table || self == Self::Text && stdio::stdout_is_terminal()
     }
 
     /// Prints `json` or what `text` writes.
@@ -59,7 +60,7 @@ impl Output {
         json: &impl Serialize,
         text: impl FnOnce(&mut dyn Write) -> io::Result<()>,
     ) -> anyhow::Result<()> {
-        let mut out = io::stdout().lock();
+        let mut out = stdio::stdout();
         match self {
             Self::Text | Self::Table | Self::Csv => text(&mut out)?,
             Self::Json => {
@@ -107,9 +108,8 @@ impl Table {
 
     /// Adds a row, with a text for each heading.
     pub(crate) fn row<C: Into<String>>(&mut self, cells: impl IntoIterator<Item = C>) {
-        // A description may have line ends, or codes that change the terminal.
-        let plain = |cell: C| cell.into().chars().map(|c| if c.is_control() { ' ' } else { c }).collect::<String>();
-        let row: Vec<String> = cells.into_iter().map(plain).collect();
+        // Escaping changes a cell's width, so it cannot be left to the writer.
+        let row: Vec<String> = cells.into_iter().map(|cell| stdio::escape(&cell.into())).collect();
         for (width, cell) in self.widths.iter_mut().zip(&row) {
             *width = (*width).max(cell.chars().count());
         }
@@ -163,7 +163,7 @@ pub(crate) fn note(text: &str) {
 
 fn say(what: &str, text: &str) {
     // The command goes on, also if nobody reads it.
-    let _unread = writeln!(io::stderr().lock(), "{what}{text}");
+    let _unread = stdio::write_document(&mut stdio::stderr(), &format!("{what}{text}"));
 }
 
 #[cfg(test)]
@@ -178,7 +178,7 @@ mod tests {
         table.clear();
         table.row(["b", "c"]);
         table.write_rows(&mut out).unwrap();
-        let expected = "NAME     CHANGED\nprod/db  today\nä        a [2Jb\nb        c\n";
+        let expected = "NAME     CHANGED\nprod/db  today\nä        a\\u001b[2Jb\\n\nb        c\n";
         assert_eq!(String::from_utf8(out).unwrap(), expected);
     }
 }

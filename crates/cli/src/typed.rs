@@ -9,6 +9,7 @@ use anyhow::Context;
 use zeroize::{Zeroize, Zeroizing};
 
 use crate::output::warn;
+use crate::stdio;
 
 pub(crate) use shares::Shares;
 
@@ -60,7 +61,7 @@ fn from(source: impl BufRead) -> anyhow::Result<Option<Zeroizing<String>>> {
 /// Returns whether a person sits at the terminal and sees the output. A script is asked nothing, also one that was
 /// started from a terminal and keeps the output.
 pub(crate) fn is_a_person() -> bool {
-    io::stdin().is_terminal() && io::stdout().is_terminal() && io::stderr().is_terminal()
+    io::stdin().is_terminal() && stdio::stdout_is_terminal() && stdio::stderr_is_terminal()
 }
 
 /// Asks a person whether to go on, who has to type `word` for it. Scripts go on.

@@ -11,6 +11,7 @@ use super::audit::{each, members, who};
 use super::secret::{date, date_of_second};
 use crate::arguments::EventArgs;
 use crate::output::{Output, Table};
+use crate::stdio;
 
 /// Reads that are looked at, the newest ones.
 const READS: usize = 100_000;
@@ -78,7 +79,7 @@ pub(super) async fn access(client: &Client, secret_id: &str, since: Duration, ou
     output.print_table(
         &json!({ "arn": described.arn, "readers": json.collect::<Vec<_>>() }),
         || Table::new(["WHO", "LAST READ", "READS", "HAS", "VERSION"]).with(readers.iter().map(cells)),
-        |out| readers.iter().try_for_each(|reader| writeln!(out, "{}", cells(reader).join("\t"))),
+        |out| readers.iter().try_for_each(|reader| stdio::write_fields(out, &cells(reader))),
     )
 }
 

@@ -14,6 +14,7 @@ use super::{block_on, connect, trail};
 use crate::OpenBarrier;
 use crate::arguments::{AuditCommand, EventArgs};
 use crate::output::{Output, Table};
+use crate::stdio;
 
 /// Events of a page.
 const PAGE: i32 = 1_000;
@@ -128,7 +129,7 @@ async fn tail(client: &Client, asked: EventArgs, output: Output) -> anyhow::Resu
         request.start_time = from.map(to_wire_time);
         let (mut found, mut seen) = (Vec::new(), BTreeSet::new());
         each_of(client, request.clone(), usize::MAX, |event| found.push(event)).await?;
-        let mut out = io::stdout().lock();
+        let mut out = stdio::stdout();
         for event in found.iter().rev() {
             seen.insert(event.event_id.clone());
             // The looks of this command are events too.
@@ -191,6 +192,5 @@ fn cells(event: &Event) -> [String; 5] {
 }
 
 fn write_line(out: &mut dyn Write, event: &Event) -> io::Result<()> {
-    let plain = |cell: String| cell.chars().map(|c| if c.is_control() { ' ' } else { c }).collect::<String>();
-    writeln!(out, "{}", cells(event).map(plain).join("\t"))
+    stdio::write_fields(out, &cells(event))
 }

@@ -4,7 +4,7 @@ mod schedule;
 mod words;
 
 use std::fs::File;
-use std::io::{self, BufReader, Write};
+use std::io::{BufReader, Write};
 use std::ops::ControlFlow;
 use std::path::Path;
 use std::sync::Arc;
@@ -29,6 +29,7 @@ use crate::arguments::BackupCommand;
 use crate::failure::Usage;
 use crate::opening::OpeningArgs;
 use crate::output::{Output, Table, note};
+use crate::stdio;
 use crate::store::{StoreArgs, place};
 
 pub(super) use self::words::size;
@@ -125,7 +126,7 @@ impl Made {
 
 /// Writes a backup to stdout, and compares its hash on the way: it cannot be read back.
 async fn to_stdout(mut backup: Backup) -> anyhow::Result<Made> {
-    let mut out = io::stdout().lock();
+    let mut out = stdio::raw_stdout();
     let (mut hash, mut bytes, mut header, mut last) = (Sha256::new(), 0, None, Bytes::new());
     while let Some(piece) = backup.next().await? {
         if header.is_none() {
@@ -237,7 +238,12 @@ fn list(rows: Vec<Row>, output: Output) -> anyhow::Result<()> {
     output.print_table(
         &json!({ "backups": json }),
         || Table::new(["NAME", "WRITTEN", "SIZE", ""]).with(rows.iter().map(cells)),
-        |out| rows.iter().try_for_each(|row| writeln!(out, "{}", cells(row).join("\t").trim_end())),
+        |out| {
+            rows.iter().map(cells).try_for_each(|cells| {
+                let used = cells.iter().rposition(|cell| !cell.is_empty()).map_or(0, |last| last + 1);
+                stdio::write_fields(out, &cells[..used])
+            })
+        },
     )
 }
 

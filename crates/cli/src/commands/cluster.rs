@@ -12,7 +12,7 @@ use super::backup::{size, told_time};
 use super::{block_on, certificates, connect, resume, seal, upgrade};
 use crate::arguments::{ClusterCommand, Connection};
 use crate::operator;
-use crate::output::Output;
+use crate::output::{Output, warn};
 use crate::typed;
 
 /// Time for a node that is to be added to answer clients. It may be starting just now.
@@ -140,8 +140,7 @@ async fn clients_reach(id: u64, address: &str, connection: &Connection) -> anyho
             if typed::is_a_person() {
                 return typed::confirm(&format!("{text}. A member keeps its addresses."), "add");
             }
-            // The change goes on, also if the output is not read.
-            let _unread = writeln!(io::stderr().lock(), "warning: {text}");
+            warn(&text);
             Ok(())
         }
     }
@@ -178,9 +177,7 @@ fn question(id: u64, is_member: bool, members: usize) -> Option<String> {
 fn without_node(id: u64, connection: &Connection) -> Option<PathBuf> {
     let noted = operator::take_out(connection.ca.as_deref()?, NodeId(id));
     noted.unwrap_or_else(|error| {
-        // The node is removed, whether or not the warning can be written.
-        let _unread =
-            writeln!(io::stderr().lock(), "warning: the operator's directory still names node {id}: {error:#}");
+        warn(&format!("the operator's directory still names node {id}: {error:#}"));
         None
     })
 }

@@ -8,7 +8,7 @@
 
 use std::env;
 use std::ffi::OsStr;
-use std::io::{self, Write};
+use std::io::Write;
 
 use anyhow::Context;
 use clap::{Arg, Command, ValueHint};
@@ -16,6 +16,7 @@ use clap_complete::Shell;
 use clap_complete::env::{CompleteEnv, Shells};
 
 use crate::arguments::command_line;
+use crate::stdio;
 
 /// The variable by which a script asks for completions; its value is the shell.
 const VARIABLE: &str = "CONCLAVE_COMPLETE";
@@ -49,7 +50,7 @@ fn offered(command: Command, shell: &OsStr, word: &OsStr) -> Command {
 
 /// Prints what a shell needs to complete this command line.
 pub(crate) fn run(shell: Shell) -> anyhow::Result<()> {
-    let mut out = io::stdout().lock();
+    let mut out = stdio::raw_stdout();
     out.write_all(script(shell)?.as_bytes())?;
     out.flush()?;
     Ok(())

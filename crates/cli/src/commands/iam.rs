@@ -37,6 +37,7 @@ use crate::arguments::{
 };
 use crate::files::policy_of;
 use crate::output::Output;
+use crate::stdio;
 
 /// Runs an operation of IAM.
 pub(crate) fn run(command: IamCommand, output: Output) -> anyhow::Result<()> {
@@ -50,7 +51,7 @@ fn print(answer: &Value, output: Output) -> anyhow::Result<()> {
     output.print(answer, |out| match answer {
         Value::Object(members) if members.is_empty() => Ok(()),
         _ if is_for_a_person => tables::write(out, answer),
-        _ => writeln!(out, "{answer:#}"),
+        _ => stdio::write_document(out, &format!("{answer:#}")),
     })
 }
 

@@ -22,6 +22,7 @@ use crate::arguments::{DocumentArgs, OneKey, ValueArgs};
 use crate::failure::Usage;
 use crate::files::read_text_from;
 use crate::output::{Output, Table};
+use crate::stdio;
 use crate::value;
 
 /// Bytes of a ciphertext in base64, with line ends and one more, so that the server says that it is too long.
@@ -384,7 +385,8 @@ async fn policy(command: KeyPolicyCommand, output: Output) -> anyhow::Result<()>
         }
         KeyPolicyCommand::Get { key_id, connection } => {
             let policy = keys(&connection)?.get_key_policy(key_id).await?;
-            output.print(&json!({ "Policy": policy, "PolicyName": "default" }), |out| writeln!(out, "{policy}"))
+            output
+                .print(&json!({ "Policy": policy, "PolicyName": "default" }), |out| stdio::write_document(out, &policy))
         }
     }
 }

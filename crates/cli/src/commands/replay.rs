@@ -12,6 +12,7 @@ use super::connect;
 use crate::arguments::{Connection, EventArgs, ReplayArgs};
 use crate::files::read_policy;
 use crate::output::{Output, Table, note, warn};
+use crate::stdio;
 
 /// Calls that are looked at, the newest ones.
 const CALLS: usize = 100_000;
@@ -72,7 +73,7 @@ pub(super) async fn replay(args: ReplayArgs, connection: &Connection, output: Ou
     output.print_table(
         &json!({ "replayed": replayed, "changed": json.collect::<Vec<_>>() }),
         || Table::new(["WOULD BE", "PRINCIPAL", "ACTION", "RESOURCE", "CALLS"]).with(changed.iter().map(cells)),
-        |out| changed.iter().try_for_each(|entry| writeln!(out, "{}", cells(entry).join("\t"))),
+        |out| changed.iter().try_for_each(|entry| stdio::write_fields(out, &cells(entry))),
     )?;
     anyhow::ensure!(denied == 0, "the policy would deny {denied} of {replayed} calls, and they were allowed");
     if output != Output::Json {

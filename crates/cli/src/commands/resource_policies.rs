@@ -8,6 +8,7 @@ use super::{connect, policies};
 use crate::arguments::{DocumentArgs, PolicyCommand};
 use crate::files::read_policy;
 use crate::output::Output;
+use crate::stdio;
 
 /// Runs a command on policies of secrets.
 pub(crate) async fn run(command: PolicyCommand, output: Output) -> anyhow::Result<()> {
@@ -42,7 +43,7 @@ async fn get(client: &Client, secret_id: String, output: Output) -> anyhow::Resu
     if let Some(text) = &policy.resource_policy {
         json["ResourcePolicy"] = json!(text);
     }
-    output.print(&json, |out| policy.resource_policy.iter().try_for_each(|text| writeln!(out, "{text}")))
+    output.print(&json, |out| policy.resource_policy.iter().try_for_each(|text| stdio::write_document(out, text)))
 }
 
 async fn validate(client: &Client, secret_id: Option<String>, document: String, output: Output) -> anyhow::Result<()> {

@@ -23,6 +23,7 @@ use super::{
 use crate::arguments::{PasswordArgs, SecretCommand, ValueArgs};
 use crate::failure::{Usage, with_hint};
 use crate::output::{Output, Table};
+use crate::stdio;
 use crate::{typed, value};
 
 const NOTHING_TO_CHANGE: &str = "what is to change? Give --description, --kms-key-id or --from-file";
@@ -295,7 +296,7 @@ fn member<'a>(secret: &'a Secret, field: &str) -> anyhow::Result<&'a RawValue> {
         anyhow::bail!("the value of {} is no JSON object, so it has no field {field}", secret.name);
     };
     members.remove(field).with_context(|| {
-        let names = members.keys().map(String::as_str).collect::<Vec<_>>().join(", ");
+        let names = members.keys().map(|name| stdio::escape(name)).collect::<Vec<_>>().join(", ");
         format!("{} has no field {field}; it has {names}", secret.name)
     })
 }
@@ -305,7 +306,7 @@ fn member<'a>(secret: &'a Secret, field: &str) -> anyhow::Result<&'a RawValue> {
 /// # Errors
 /// Bytes that are no text, on a terminal.
 pub(super) fn print_value(value: &SecretValue) -> anyhow::Result<()> {
-    let mut out = io::stdout().lock();
+    let mut out = stdio::raw_stdout();
     if out.is_terminal() && value.is_binary() && !is_text(value.expose_bytes()) {
         let text = format!("the value is binary, {} bytes, and a terminal shows no bytes", value.expose_bytes().len());
         return Err(with_hint(anyhow::Error::msg(text), "write it to a file: `conclave ... > FILE`".to_owned()));
@@ -410,7 +411,7 @@ impl Listing {
             self.json.extend(secrets.map(description_json));
             return Ok(());
         }
-        let mut out = io::stdout().lock();
+        let mut out = stdio::stdout();
         if self.output.is_for_a_person() {
             self.table.clear();
             secrets.for_each(|secret| self.table.row(row(secret)));
@@ -423,7 +424,7 @@ impl Listing {
             for secret in secrets {
                 let deleted = if secret.deleted_date.is_some() { "  (scheduled for deletion)" } else { "" };
                 match self.long {
-                    true => writeln!(out, "{}", row(secret).join("\t"))?,
+                    true => stdio::write_fields(&mut out, &row(secret))?,
                     false => writeln!(out, "{}{deleted}", secret.name)?,
                 }
             }

@@ -9,6 +9,7 @@ use tokio::signal::ctrl_c;
 use super::secret::{description_json, secret_json};
 use crate::failure::Usage;
 use crate::output::{Output, note};
+use crate::stdio;
 
 const NOTHING: &str = "what is to be watched? Give names, or --prefix; --prefix \"\" means all secrets";
 const ONLY_IN_JSON: &str = "values are only in JSON: give --output json too";
@@ -40,7 +41,7 @@ async fn print(client: &Client, wanted: Wanted, output: Output) -> anyhow::Resul
     let mut watch = begin(client, &wanted).await?;
     while let Some(event) = next(&mut watch).await? {
         let index = watch.position().index;
-        let mut out = io::stdout().lock();
+        let mut out = stdio::stdout();
         match output {
             Output::Json => {
                 if let Some(line) = json_line(index, &event) {

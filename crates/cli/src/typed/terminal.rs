@@ -5,12 +5,14 @@
 //! its history.
 
 use std::fs::OpenOptions;
-use std::io::{self, IsTerminal, Write};
+use std::io::{self, Write};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, Termios, tcgetattr, tcsetattr};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use zeroize::{Zeroize, Zeroizing};
+
+use crate::stdio;
 
 /// The terminal's settings before the first prompt; `None` while it shows what is typed.
 static SHOWN: Mutex<Option<Termios>> = Mutex::new(None);
@@ -119,12 +121,12 @@ pub(super) fn read_hidden(prompt: &str, most: usize) -> io::Result<Option<Zeroiz
 
 /// Writes to the terminal that the operator looks at, wherever the output goes.
 pub(super) fn ask(prompt: &str) -> io::Result<()> {
-    let mut terminal: Box<dyn Write> = if io::stderr().is_terminal() {
-        Box::new(io::stderr())
+    let mut terminal: Box<dyn Write> = if stdio::stderr_is_terminal() {
+        Box::new(stdio::stderr())
     } else {
         match OpenOptions::new().write(true).open("/dev/tty") {
-            Ok(terminal) => Box::new(terminal),
-            Err(_) => Box::new(io::stderr()),
+            Ok(terminal) => Box::new(stdio::Escaped(terminal)),
+            Err(_) => Box::new(stdio::stderr()),
         }
     };
     terminal.write_all(prompt.as_bytes())?;

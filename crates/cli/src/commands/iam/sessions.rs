@@ -1,6 +1,6 @@
 //! `conclave sts`, and what of `conclave iam` sessions begin with.
 
-use std::io::{self, IsTerminal, Write};
+use std::io::Write;
 
 use anyhow::Context;
 use client::identity::GetUserRequest;
@@ -22,6 +22,7 @@ use crate::arguments::{KeyArgs, MfaCommand, OidcProviderCommand, RevokeArgs, Sts
 use crate::commands::{block_on, connect};
 use crate::files::{policy_of, read_jwks, read_text};
 use crate::output::Output;
+use crate::stdio;
 use crate::typed;
 
 /// Runs an operation of STS.
@@ -185,8 +186,8 @@ fn two_codes() -> anyhow::Result<(String, String)> {
 
 /// Shows a seed, as a picture where that can be seen.
 fn show(device: &str, seed: &str) -> anyhow::Result<()> {
-    let mut out = io::stdout().lock();
-    if io::stdout().is_terminal() {
+    let mut out = stdio::raw_stdout();
+    if stdio::stdout_is_terminal() {
         let device = device.replace('+', "%2B").replace('=', "%3D").replace(',', "%2C").replace('@', "%40");
         let address = format!("otpauth://totp/Conclave:{device}?secret={seed}&issuer=Conclave");
         let code = QrCode::encode_text(&address, QrCodeEcc::Low).context("the QR code cannot be made")?;

@@ -7,9 +7,10 @@ use std::io::{self, Write};
 use serde_json::{Map, Value};
 
 use crate::output::Table;
+use crate::stdio;
 
 pub(super) fn write(out: &mut dyn Write, answer: &Value) -> io::Result<()> {
-    let Value::Object(members) = answer else { return writeln!(out, "{answer:#}") };
+    let Value::Object(members) = answer else { return stdio::write_document(out, &format!("{answer:#}")) };
     let mut single: Vec<(&str, String)> = Vec::new();
     let mut lists = Vec::new();
     for (name, member) in in_order(members) {

@@ -17,7 +17,8 @@ pub(crate) fn write_shares(out: &mut dyn Write, shares: &[&str]) -> io::Result<(
     writeln!(out, "shares of the root key, shown this once; any {threshold} of these {count} unseal a node.")?;
     writeln!(out, "Give each to another person:")?;
     for (share, number) in shares.iter().zip(1..) {
-        writeln!(out, "  Share {number}:\n    {share}")?;
+        writeln!(out, "  Share {number}:")?;
+        writeln!(out, "    {share}")?;
     }
     Ok(())
 }

@@ -14,6 +14,7 @@ use super::nodes::{Nodes, Told};
 use super::{credential, show};
 use crate::arguments::AttendedArgs;
 use crate::output::Output;
+use crate::stdio;
 use crate::typed::{self, Shares};
 
 /// Time for a node that was unsealed to answer as an open one, which is when it names the others.
@@ -111,7 +112,7 @@ impl Unsealing<'_> {
     async fn give_one(&mut self, address: &str, credential: Option<pb::Credential>) -> anyhow::Result<bool> {
         let answer = self.nodes.unseal(address, credential).await.map_err(|error| error.message().to_owned());
         if self.output != Output::Json {
-            let mut out = std::io::stdout().lock();
+            let mut out = stdio::stdout();
             match &answer {
                 Ok(status) => show::write_status(&mut out, address, status)?,
                 Err(error) => writeln!(out, "{address}: {error}")?,
