@@ -8,12 +8,13 @@ use api::identity::{
     CreateRoleInput, CreateUserInput, GetAccountSummaryInput, ListPoliciesInput, SimulateCustomPolicyInput,
     SimulatePrincipalPolicyInput, UntagUserInput,
 };
+use api::monitoring::{GetMetricDataInput, PutCompositeAlarmInput, PutMetricAlarmInput, PutMetricDataInput};
 use http::{HeaderName, HeaderValue, Method, Request};
 use service::SignatureCheck;
 use types::{ErrorCode, Region, Timestamp};
 
-use crate::query;
 use crate::sigv4::{Expected, Received, SignedRequest, SigningKeys, canonical_lines};
+use crate::{cbor, query};
 
 /// The moment that requests of the corpus are signed for.
 const NOW: Timestamp = Timestamp::from_millis(1_727_176_691_830);
@@ -89,6 +90,22 @@ fn is_input_or_refusal<I: RequestInput>(form: &[u8]) {
     }
 }
 
+/// Decodes a CBOR body as the input of several CloudWatch operations.
+///
+/// # Panics
+/// If a body is rejected with anything but a serialization or validation error.
+pub fn cbor(body: &[u8]) {
+    fn decode<I: RequestInput>(body: &[u8]) {
+        if let Err(error) = cbor::read(body, api::OPERATIONS[I::OPERATION].request, &mut I::default()) {
+            assert!(matches!(error.code, ErrorCode::Serialization | ErrorCode::Validation), "{error:?}");
+        }
+    }
+    decode::<PutMetricDataInput>(body);
+    decode::<GetMetricDataInput>(body);
+    decode::<PutMetricAlarmInput>(body);
+    decode::<PutCompositeAlarmInput>(body);
+}
+
 #[cfg(test)]
 mod tests {
     use std::path::Path;
@@ -108,5 +125,10 @@ mod tests {
     #[test]
     fn every_form_of_the_corpus_is_an_input_or_a_refusal() {
         for_each_of("form", super::form);
+    }
+
+    #[test]
+    fn cbor_corpus_is_decoded_or_rejected() {
+        for_each_of("cbor", super::cbor);
     }
 }

@@ -5,6 +5,8 @@
 //! appears when its last request is answered; until then there is nothing under its name.
 
 mod answer;
+#[cfg(any(test, fuzzing))]
+pub mod fuzz;
 mod sign;
 
 use std::fmt;

@@ -23,6 +23,8 @@ mod retention;
 mod tests;
 mod words;
 
+#[cfg(any(test, fuzzing))]
+pub use bucket::fuzz;
 pub use bucket::{Bucket, Credentials, MayReach, Store};
 pub use directory::replace;
 pub use error::PlaceError;

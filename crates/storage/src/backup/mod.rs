@@ -25,6 +25,8 @@
 //! one chunk at a time, of an increment all changes.
 
 mod error;
+#[cfg(any(test, fuzzing))]
+pub mod fuzz;
 mod increment;
 mod reader;
 #[cfg(test)]

@@ -1,0 +1,4 @@
+//! Filter policies of SNS subscriptions.
+#![no_main]
+
+libfuzzer_sys::fuzz_target!(|input: &[u8]| monitoring::fuzz::filter_policy(input));
