@@ -112,6 +112,14 @@ impl<'a> Context<'a> {
         self.put(key.into(), Values::Many(values.into_iter().map(Into::into).collect()));
     }
 
+    /// Marks a key whose value is unknown as ambiguous: no Allow that tests it applies, and every Deny does.
+    pub fn set_ambiguous(&mut self, key: &'a str) {
+        self.set(key, "");
+        if let Some(entry) = self.place(hash_of(key), key).and_then(|at| self.entries.get_mut(at)) {
+            entry.is_ambiguous = true;
+        }
+    }
+
     /// Takes a key away, in all spellings.
     pub fn remove(&mut self, key: &str) {
         if let Some(at) = self.place(hash_of(key), key) {

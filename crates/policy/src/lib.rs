@@ -31,6 +31,7 @@ mod simulate;
 mod subject;
 mod template;
 mod value;
+mod web_identity;
 
 pub use access::{Access, access};
 pub use condition::{Condition, Family, Operator, Order, Quantifier};
@@ -49,3 +50,4 @@ pub use simulate::{
     simulate_pairs,
 };
 pub use subject::{Subject, SubjectKind};
+pub use web_identity::{is_github_issuer, is_reserved_issuer};

@@ -2,9 +2,13 @@
 //!
 //! Nothing of this changes a decision. The severities are those of IAM Access Analyzer's policy validation.
 
+mod keys;
 mod known;
 
+use std::collections::BTreeSet;
+
 pub use known::has_resource;
+pub(crate) use known::is_service_namespace;
 use serde::Serialize;
 
 use crate::compiled::{ActionSet, RequestAction};
@@ -13,6 +17,7 @@ use crate::document::{Actions, Effect, Kind, Policy, Position, Principals, Resou
 use crate::pattern::{ActionPattern, ResourcePattern};
 use crate::principal::PrincipalPattern;
 use crate::public::is_public;
+use crate::web_identity::{open_github_trust, open_issuers};
 
 /// One finding.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -59,6 +64,10 @@ pub fn lint(policy: &Policy, kind: Kind) -> Vec<Lint> {
         about_resources(&mut findings, statement);
         about_principals(&mut findings, statement, kind);
         about_variables(&mut findings, policy, number, statement);
+        about_never_present_keys(&mut findings, policy, number, statement, kind);
+        if kind == Kind::Trust {
+            about_web_identity(&mut findings, statement);
+        }
         for condition in &statement.conditions {
             about_absent_keys(&mut findings, statement, condition);
             about_values(&mut findings, condition);
@@ -217,6 +226,35 @@ fn about_principals(findings: &mut Findings, statement: &Statement, kind: Kind) 
             }
         }
         _ => {}
+    }
+}
+
+fn about_web_identity(findings: &mut Findings, statement: &Statement) {
+    if let Some(message) = open_github_trust(statement, &[]) {
+        findings.add(SecurityWarning, "ALLOWS_EVERY_GITHUB_REPOSITORY", message);
+    }
+    for issuer in open_issuers(statement) {
+        let message = format!(
+            "Any subject with a token of {issuer} can assume the role: on Kubernetes, every pod. Add a condition on \
+             {issuer}:sub or on another claim that identifies the caller."
+        );
+        findings.add(SecurityWarning, "ALLOWS_EVERY_SUBJECT", message);
+    }
+}
+
+fn about_never_present_keys(
+    findings: &mut Findings,
+    policy: &Policy,
+    number: usize,
+    statement: &Statement,
+    kind: Kind,
+) {
+    let Some(compiled) = policy.compiled.statements().get(number) else { return };
+    let severity = if statement.effect == Effect::Deny { SecurityWarning } else { Warning };
+    for key in compiled.context_keys().collect::<BTreeSet<_>>() {
+        if let Some(reason) = keys::why_absent(key, statement, kind) {
+            findings.add(severity, "CONDITION_KEY_NEVER_PRESENT", format!("{key} is never present: {reason}."));
+        }
     }
 }
 

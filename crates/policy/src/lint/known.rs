@@ -22,6 +22,11 @@ pub(super) fn is_service(service: &str) -> bool {
     SERVICES.contains(&service)
 }
 
+/// Returns whether built-in condition keys may start with `NAME:`.
+pub(crate) fn is_service_namespace(name: &str) -> bool {
+    name.eq_ignore_ascii_case("aws") || SERVICES.iter().any(|service| service.eq_ignore_ascii_case(name))
+}
+
 /// Returns whether a service that there is not was probably meant to be Secrets Manager. No other service of AWS has
 /// such a name.
 pub(super) fn resembles_secrets_manager(service: &str) -> bool {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use policy::{Kind, Policy};
 use state::{Applied, IdentityChange, IdentityRefusal, NewRole};
-use types::{ApiError, ErrorCode};
+use types::{ApiError, ErrorCode, limits};
 
 use super::page::{Listing, page_with_room};
 use super::refusals::refusal;
@@ -41,23 +41,34 @@ changes! {
     /// Changes who may use a role.
     UpdateAssumeRolePolicy(UpdateAssumeRolePolicyInput => Arc<str>) = update_assume_role_policy, |request, view| {
         let role = id_of(&request.entity, view)?;
-        principals_are_there(request, view)?;
+        check_trust_policy(request, &request.entity, view)?;
         Ok(IdentityChange::UpdateTrustPolicy { role, document: (**request).clone() })
     };
 }
 
-/// Refuses a trust policy that names a user or a role that is gone, by its unique id.
-fn principals_are_there(trust: &str, view: &View<'_>) -> Result<(), ApiError> {
-    let policy = Policy::parse(trust, Kind::Trust).ok();
-    let Some(id) = policy.as_ref().and_then(|policy| view.state().gone_principal(policy)) else { return Ok(()) };
-    let text = format!("Invalid principal in policy: \"AWS\":\"{id}\"");
-    Err(ApiError::new(ErrorCode::MalformedPolicyDocument, text))
+/// Rejects a new trust policy that names a deleted user or role, or that admits any GitHub repository.
+///
+/// The state machine does not repeat this check, so roles that are already stored keep working.
+fn check_trust_policy(trust: &str, role: &Entity, view: &View<'_>) -> Result<(), ApiError> {
+    let malformed = |text: String| ApiError::new(ErrorCode::MalformedPolicyDocument, text);
+    let policy = Policy::parse(trust, Kind::Trust).map_err(|error| malformed(error.to_string()))?;
+    if let Some(id) = view.state().gone_principal(&policy) {
+        return Err(malformed(format!("Invalid principal in policy: \"AWS\":\"{id}\"")));
+    }
+    // The state machine enforces this quota too. Checking it first bounds the analysis below, which is quadratic.
+    if trust.chars().filter(|c| !c.is_ascii_whitespace()).count() > limits::TRUST_POLICY_CHARS {
+        return Err(refusal(IdentityRefusal::TrustPolicyTooLong, role));
+    }
+    let providers = view.state().oidc_providers(view.namespace.account).map(|provider| &provider.facts);
+    let github = providers.filter(|facts| policy::is_github_issuer(facts.token_issuer()));
+    let aliases: Vec<&str> = github.map(|facts| facts.issuer()).collect();
+    policy.open_github_trust(&aliases).map_or(Ok(()), |reason| Err(malformed(reason)))
 }
 
 impl Write for CreateRole {
     fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
         may_tag(view, Action::TagRole, &request.tags, &**request)?;
-        principals_are_there(&request.trust, view)?;
+        check_trust_policy(&request.trust, &request.entity, view)?;
         let boundary = request.boundary.as_ref().map(|arn| policy_ref(view, arn)).transpose()?;
         let new = NewRole {
             id: request.id,

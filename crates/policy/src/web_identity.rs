@@ -1,0 +1,262 @@
+//! Static analysis of trust policies that admit OpenID Connect (OIDC) tokens.
+//!
+//! GitHub Actions signs tokens for every repository with one issuer, and any workflow can choose its audience. A trust
+//! policy is therefore safe only if each Allow statement pins a claim that names an owner or a repository. The analysis
+//! is conservative: it ignores Deny statements, and a condition that it cannot prove restrictive does not count.
+
+use crate::compiled::{ActionSet, RequestAction};
+use crate::condition::{Condition, Family, Order, Quantifier};
+use crate::document::{Effect, Policy, Principals, Statement};
+use crate::lint::is_service_namespace;
+use crate::principal::PrincipalPattern;
+
+/// The issuer of GitHub Actions tokens, without its scheme.
+const GITHUB: &str = "token.actions.githubusercontent.com";
+
+/// GitHub claims whose value starts with `OWNER/`.
+const OWNER_PREFIXED_CLAIMS: &[&str] = &["repo", "repository", "job_workflow_ref", "workflow_ref"];
+/// GitHub claims whose whole value identifies an enterprise, an owner or a repository.
+const OWNER_CLAIMS: &[&str] =
+    &["enterprise", "enterprise_id", "repository_id", "repository_owner", "repository_owner_id"];
+
+/// Claims that unrelated subjects of one issuer commonly share.
+const SHARED_CLAIMS: &[&str] =
+    &["acr", "amr", "aud", "azp", "environment", "iss", "oaud", "ref", "ref_protected", "ref_type", "typ"];
+/// Prefixes that all subjects of a well-known issuer share.
+const SHARED_SUBJECT_PREFIXES: &[&str] =
+    &["system:serviceaccount:", "project_path:", "repo:", "organization:", "org/", "spiffe://"];
+
+/// The built-in keys of AssumeRoleWithWebIdentity, in lower case. A trailing `/` or `:` marks a prefix.
+pub(crate) const REQUEST_KEYS: &[&str] = &[
+    "aws:currenttime",
+    "aws:epochtime",
+    "aws:federatedprovider",
+    "aws:requestedregion",
+    "aws:requesttag/",
+    "aws:resourcetag/",
+    "aws:securetransport",
+    "aws:sourceip",
+    "aws:tagkeys",
+    "aws:useragent",
+    "sts:roleauthorizedbyidp",
+    "sts:rolesessionname",
+    "sts:sourceidentity",
+    "sts:transitivetagkeys",
+];
+
+impl Policy {
+    /// Explains why a GitHub repository of any owner could assume a role with this trust policy; `None` if none could.
+    ///
+    /// `aliases` are the names of providers that accept GitHub's tokens under another URL, without the scheme.
+    pub fn open_github_trust(&self, aliases: &[&str]) -> Option<String> {
+        self.statements.iter().find_map(|statement| open_github_trust(statement, aliases))
+    }
+}
+
+/// Returns whether an issuer URL, with or without its scheme, is the one that all GitHub repositories share.
+///
+/// An issuer with a path belongs to a single enterprise.
+pub fn is_github_issuer(url: &str) -> bool {
+    let url = strip_prefix_ignoring_case(url, "https://").unwrap_or(url).trim_end_matches('/');
+    let host = url.split_once(':').map_or(url, |(host, _port)| host);
+    !url.contains('/') && host.trim_end_matches('.').eq_ignore_ascii_case(GITHUB)
+}
+
+/// Returns whether the keys `ISSUER:claim` could spell a built-in condition key, such as `aws:SourceIp`.
+pub fn is_reserved_issuer(issuer: &str) -> bool {
+    let (host, rest) = issuer.split_once(':').unwrap_or((issuer, ""));
+    // No built-in key has a digit after its namespace, so a host with a port is harmless.
+    is_service_namespace(host) && !rest.starts_with(|c: char| c.is_ascii_digit())
+}
+
+pub(crate) fn open_github_trust(statement: &Statement, aliases: &[&str]) -> Option<String> {
+    if !allows_web_identity(statement) {
+        return None;
+    }
+    let is_pinned =
+        |issuer: &str| statement.conditions.iter().any(|condition| pins_owner(statement, condition, issuer));
+    let is_github = |issuer: &str| is_github_issuer(issuer) || aliases.contains(&issuer);
+    if let Some((principal, issuer)) = providers(statement).find(|(_, issuer)| is_github(issuer) && !is_pinned(issuer))
+    {
+        // The first sentence is AWS's.
+        return Some(format!(
+            "Trust policy with trusted principal {principal} must evaluate, using StringEquals, StringLike or \
+             StringEqualsIgnoreCase, {issuer}:sub or {issuer}:job_workflow_ref which is not scoped to all. Every value \
+             must name an owner in full, such as \"repo:OWNER/*\". A condition on repository, repository_id, \
+             repository_owner or repository_owner_id is accepted too."
+        ));
+    }
+    let is_open = |issuer: &str| !is_pinned(issuer) && is_satisfiable(statement, issuer);
+    (has_wildcard_principal(statement) && (is_open(GITHUB) || aliases.iter().any(|alias| is_open(alias)))).then(|| {
+        "Trust policy allows sts:AssumeRoleWithWebIdentity to every principal, which includes every GitHub repository \
+         once GitHub is an identity provider of the account. Name a Federated principal, or allow only sts:AssumeRole."
+            .to_owned()
+    })
+}
+
+/// The issuers other than GitHub whose every subject the statement admits.
+pub(crate) fn open_issuers(statement: &Statement) -> impl Iterator<Item = &str> {
+    let is_open = |issuer: &&str| {
+        allows_web_identity(statement)
+            && !is_github_issuer(issuer)
+            && !statement.conditions.iter().any(|condition| restricts_subject(statement, condition, issuer))
+    };
+    providers(statement).map(|(_, issuer)| issuer).filter(is_open)
+}
+
+/// The statement's `Federated` principals, each with the issuer that prefixes its condition keys.
+pub(crate) fn providers(statement: &Statement) -> impl Iterator<Item = (&str, &str)> {
+    let patterns = match &statement.principals {
+        Some(Principals::Are(patterns)) => patterns.as_slice(),
+        Some(Principals::AreNot(_)) | None => &[],
+    };
+    patterns.iter().filter_map(|pattern| {
+        let PrincipalPattern::Federated(name) = pattern else { return None };
+        let issuer = name.split_once(":oidc-provider/").map_or(name.as_str(), |(_, issuer)| issuer);
+        Some((name.as_str(), issuer))
+    })
+}
+
+/// Returns whether the statement covers providers that it does not name.
+pub(crate) fn has_wildcard_principal(statement: &Statement) -> bool {
+    match &statement.principals {
+        Some(Principals::Are(patterns)) => patterns.contains(&PrincipalPattern::Anyone),
+        Some(Principals::AreNot(patterns)) => !patterns.contains(&PrincipalPattern::Anyone),
+        None => false,
+    }
+}
+
+pub(crate) fn covers_web_identity(statement: &Statement) -> bool {
+    covers(statement, "sts:AssumeRoleWithWebIdentity")
+}
+
+pub(crate) fn covers(statement: &Statement, action: &str) -> bool {
+    RequestAction::parse(action).is_some_and(|action| ActionSet::new(&statement.actions).has(&action))
+}
+
+/// The claim that a condition key names, if the key belongs to the issuer.
+pub(crate) fn claim_of<'k>(key: &'k str, issuer: &str) -> Option<&'k str> {
+    strip_prefix_ignoring_case(key, issuer)?.strip_prefix(':')
+}
+
+/// Returns whether a key is in a list such as [`REQUEST_KEYS`].
+pub(crate) fn is_listed(key: &str, list: &[&str]) -> bool {
+    let matches = |known: &&str| {
+        strip_prefix_ignoring_case(key, known).is_some_and(|rest| rest.is_empty() || known.ends_with(['/', ':']))
+    };
+    list.iter().any(matches)
+}
+
+pub(crate) fn strip_prefix_ignoring_case<'t>(text: &'t str, prefix: &str) -> Option<&'t str> {
+    let (start, rest) = text.split_at_checked(prefix.len())?;
+    start.eq_ignore_ascii_case(prefix).then_some(rest)
+}
+
+fn allows_web_identity(statement: &Statement) -> bool {
+    statement.effect == Effect::Allow && covers_web_identity(statement)
+}
+
+/// Returns false if the statement requires a key that no request with a token of the issuer has.
+fn is_satisfiable(statement: &Statement, issuer: &str) -> bool {
+    let may_be_present = |key: &str| claim_of(key, issuer).is_some() || is_listed(key, REQUEST_KEYS);
+    statement.conditions.iter().all(|condition| may_be_present(&condition.key) || !fails_without_key(condition))
+}
+
+fn fails_without_key(condition: &Condition) -> bool {
+    let operator = condition.operator;
+    match (operator.family, operator.quantifier) {
+        (Family::Null, _) => condition.values.iter().all(|value| value.eq_ignore_ascii_case("false")),
+        (_, Some(Quantifier::ForAllValues)) => false,
+        (_, Some(Quantifier::ForAnyValue)) => !operator.if_exists,
+        (_, None) => !operator.if_exists && !operator.negated,
+    }
+}
+
+/// A condition value, up to its first wildcard or policy variable.
+#[derive(Clone, Copy)]
+struct Literal<'v> {
+    prefix: &'v str,
+    /// True if `prefix` is the whole value.
+    is_exact: bool,
+}
+
+/// The values of a condition that holds only if the key is present and matches one of them; `None` for all others.
+fn required_values<'c>(
+    statement: &Statement,
+    condition: &'c Condition,
+    issuer: &str,
+) -> Option<impl Iterator<Item = Literal<'c>> + use<'c>> {
+    let wildcards: &[char] = match condition.operator.family {
+        Family::String | Family::StringIgnoreCase | Family::Numeric(Order::Equal) => &['$'],
+        Family::StringLike | Family::Arn => &['$', '*', '?'],
+        _ => return None,
+    };
+    let requires_key = |other: &Condition| other.key.eq_ignore_ascii_case(&condition.key) && fails_without_key(other);
+    // A token without `sub` is rejected, so IfExists and ForAllValues do not weaken a condition on it.
+    let is_subject = claim_of(&condition.key, issuer).is_some_and(|claim| claim.eq_ignore_ascii_case("sub"));
+    let is_required = !condition.operator.negated && (is_subject || statement.conditions.iter().any(requires_key));
+    is_required.then(|| {
+        condition.values.iter().map(move |value| {
+            let prefix = value.split(wildcards).next().unwrap_or_default();
+            Literal { prefix, is_exact: prefix.len() == value.len() }
+        })
+    })
+}
+
+/// Returns whether the condition admits only tokens of GitHub owners that it names.
+fn pins_owner(statement: &Statement, condition: &Condition, issuer: &str) -> bool {
+    let Some(claim) = claim_of(&condition.key, issuer) else { return false };
+    let pins =
+        |value| if claim.eq_ignore_ascii_case("sub") { subject_names_owner(value) } else { names_owner(claim, value) };
+    required_values(statement, condition, issuer).is_some_and(|mut values| values.all(pins))
+}
+
+/// GitHub's subject is a list `claim:value:claim:value`. Each repository can choose which claims it contains, so even
+/// an exact value such as `environment:production` identifies nobody.
+fn subject_names_owner(subject: Literal<'_>) -> bool {
+    let parts: Vec<&str> = subject.prefix.split(':').collect();
+    if let [word] = parts.as_slice() {
+        // A placeholder such as "disabled" matches no token.
+        return subject.is_exact && is_github_name(word) && !word.eq_ignore_ascii_case("pull_request");
+    }
+    parts.iter().zip(parts.iter().skip(1)).enumerate().any(|(index, (claim, value))| {
+        let is_last = index + 2 == parts.len();
+        names_owner(claim, Literal { prefix: value, is_exact: subject.is_exact || !is_last })
+    })
+}
+
+/// The owner must be complete: anyone can register `corp-x` to match `corp*`.
+fn names_owner(claim: &str, value: Literal<'_>) -> bool {
+    let is_owner_prefixed = is_listed(claim, OWNER_PREFIXED_CLAIMS);
+    // Immutable subjects spell an owner as `NAME@ID`.
+    let owner = match value.prefix.split_once(['/', '@']) {
+        Some((owner, _)) => Some(owner),
+        None => value.is_exact.then_some(value.prefix),
+    };
+    (is_owner_prefixed || is_listed(claim, OWNER_CLAIMS)) && owner.is_some_and(is_github_name)
+}
+
+fn is_github_name(name: &str) -> bool {
+    !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
+}
+
+/// Returns whether the condition plausibly selects some subjects of an issuer. This is a heuristic for a lint.
+fn restricts_subject(statement: &Statement, condition: &Condition, issuer: &str) -> bool {
+    let Condition { key, values, .. } = condition;
+    if key.eq_ignore_ascii_case("sts:RoleAuthorizedByIdp") {
+        return fails_without_key(condition) && values.iter().all(|value| value.eq_ignore_ascii_case("true"));
+    }
+    let Some(mut literals) = required_values(statement, condition, issuer) else { return false };
+    let is_specific = |value: &String| value.contains(char::is_alphanumeric);
+    match claim_of(key, issuer) {
+        Some(claim) if claim.eq_ignore_ascii_case("sub") => literals.all(|value| {
+            value.is_exact || !SHARED_SUBJECT_PREFIXES.iter().any(|shared| shared.starts_with(value.prefix))
+        }),
+        Some(claim) => !is_listed(claim, SHARED_CLAIMS) && values.iter().all(is_specific),
+        // The issuer sets these keys through the token.
+        None => is_listed(key, &["aws:requesttag/", "sts:sourceidentity"]) && values.iter().all(is_specific),
+    }
+}
+
+#[cfg(test)]
+mod tests;
