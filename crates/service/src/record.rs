@@ -212,6 +212,8 @@ pub(crate) struct OpenRecord<'a> {
     pub(crate) session: Option<Arc<Session>>,
     /// Subject that an identity provider vouches for.
     pub(crate) federation: Option<Federation>,
+    /// Request parameters that came from a web identity token.
+    pub(crate) token_parameters: Vec<(String, Value)>,
     pub(crate) decision: Option<Decision>,
     pub(crate) subject: Option<String>,
     /// The budget of the request.
@@ -240,6 +242,7 @@ impl<'a> OpenRecord<'a> {
             principal: None,
             session: None,
             federation: None,
+            token_parameters: Vec::new(),
             decision: None,
             subject: None,
             work: Work::until(deadline(caller)),
@@ -453,6 +456,7 @@ impl<'a> OpenRecord<'a> {
         record.user_agent = caller.user_agent.as_deref().map(shortened);
         (record.tls, record.host) = (caller.tls, caller.host.as_deref().map(shortened));
         self.parameters.show(&mut record, failure.is_some());
+        record.parameters.append(&mut self.token_parameters);
         (record.failure, record.response) = (failure, members);
         record.resources = resource.into_iter().collect();
         record.decision = decision.map(decided);

@@ -9,7 +9,7 @@ pub(crate) enum IamPolicyCommand {
     /// Explains a decision: the statement that decides, and what would be needed for the opposite.
     Explain {
         /// Caller: the name of a user or a role (`role/NAME` if a user has it too), or the ARN of a user, a role, a
-        /// session of one, or the account's root.
+        /// session of one, an OIDC provider, or the account's root.
         #[arg(long)]
         principal: String,
         /// Action, `service:Operation`.

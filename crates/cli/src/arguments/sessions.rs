@@ -104,9 +104,9 @@ pub(crate) enum StsCommand {
         /// The role.
         #[arg(long)]
         role_arn: String,
-        /// Name of the session.
+        /// Name of the session. Required unless the token names the session.
         #[arg(long)]
-        role_session_name: String,
+        role_session_name: Option<String>,
         /// The file that the token is in.
         #[arg(long, value_name = "FILE")]
         web_identity_token_file: PathBuf,

@@ -79,6 +79,8 @@ pub struct AssumeRoleWithWebIdentityOutput {
     pub provider: String,
     /// Audience of the token.
     pub audience: String,
+    /// The source identity that the token sets.
+    pub source_identity: Option<String>,
 }
 
 answers! {
@@ -116,5 +118,6 @@ answers! {
         "PackedPolicySize": output.packed_policy_size,
         "Provider": output.provider,
         "Audience": output.audience,
+        "SourceIdentity": output.source_identity,
     }
 }

@@ -75,7 +75,7 @@ fn without_policies(outcome: Outcome, layer: Layer, reason: String) -> ExplainDe
     }
 }
 
-fn told(why: &Explanation<'_>, action: Action) -> ExplainDecisionOutput {
+pub(super) fn told(why: &Explanation<'_>, action: Action) -> ExplainDecisionOutput {
     let statement = |layer: Layer, of: &policy::Cause<'_>, effect, position: policy::Position, because: &[String]| {
         ExplainedStatement {
             layer: layer.described(),

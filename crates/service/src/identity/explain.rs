@@ -12,6 +12,8 @@ use crate::shape::identity::{AskedObject, DecisionAsked, Entity, IdentityRequest
 
 /// The name of a role's session in an explanation that names none.
 const SESSION: &str = "explained";
+const PROVIDER_NEEDS_ROLE: &str = "For an identity provider, the resource must be a role ARN and the action one of \
+                                   sts:AssumeRoleWithWebIdentity, sts:TagSession and sts:SetSourceIdentity.";
 
 /// Explains the decision on a request that the principal would make.
 pub(crate) struct ExplainDecision;
@@ -44,6 +46,15 @@ impl Read for ExplainDecision {
                 must_be_allowed(&own, Action::GetRole, &role, given).map(drop)?;
             }
             Object::Any | Object::Named { .. } | Object::Nothing => {}
+        }
+        if let Some(provider) = view.state().oidc_provider(arn).filter(|found| found.account == view.namespace.account)
+        {
+            return match &object {
+                Object::Role(role) if request.action != Action::AssumeRole => {
+                    Ok(role.explain_web_identity(&own, provider, request.action, &request.entries))
+                }
+                _ => Err(ApiError::new(ErrorCode::InvalidInput, PROVIDER_NEEDS_ROLE)),
+            };
         }
         let principal = principal(arn, view).ok_or_else(|| no_such_source(arn))?;
         explain(&view.as_if_by(principal, &request.namespace), request.action, &object, &request.entries)

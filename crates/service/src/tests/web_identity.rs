@@ -1,5 +1,9 @@
 //! Sessions for the tokens of identity providers: clusters of Kubernetes that have one issuer.
 
+mod claims;
+mod lint;
+mod trust;
+
 use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -35,8 +39,12 @@ impl Cluster {
     fn token(&self) -> Plaintext {
         let now = START.as_millis() / 1_000;
         let claims = json!({"iss": ISSUER, "sub": SUBJECT, "aud": [AUDIENCE], "exp": now + 600, "iat": now});
-        let header = json!({"alg": "EdDSA", "kid": self.0});
-        let signed = [header, claims].map(|part| URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
+        self.sign(&claims.to_string())
+    }
+
+    fn sign(&self, payload: &str) -> Plaintext {
+        let header = json!({"alg": "EdDSA", "kid": self.0}).to_string();
+        let signed = [header.as_str(), payload].map(|part| URL_SAFE_NO_PAD.encode(part)).join(".");
         let signature = URL_SAFE_NO_PAD.encode(self.1.sign(signed.as_bytes()));
         Plaintext::new(format!("{signed}.{signature}").into_bytes())
     }

@@ -82,7 +82,7 @@ async fn answer(command: StsCommand) -> anyhow::Result<Value> {
         } => {
             let request = AssumeRoleWithWebIdentityRequest {
                 role_arn,
-                role_session_name,
+                role_session_name: role_session_name.unwrap_or_default(),
                 web_identity_token: read_text(&web_identity_token_file)?,
                 policy_arns: Vec::new(),
                 policy: None,

@@ -7,9 +7,11 @@
 //! begins if a provider vouches for the token and the role trusts that very provider. So no cluster can take the place
 //! of another, and one that is down or tells wrong keys is in nobody's way.
 
+mod claim_keys;
 mod fetched;
 mod keys;
 mod reviewed;
+mod session_claims;
 #[cfg(test)]
 mod tests;
 pub(super) mod token;
@@ -19,7 +21,7 @@ use std::sync::Arc;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use state::{OidcProvider, State};
-use types::{AccountId, ApiError, ErrorCode, Principal};
+use types::{AccountId, ApiError, ErrorCode, Principal, SessionName};
 
 use super::credentials::Beginning;
 use super::sts::{assumed_role_user, policies, seconds};
@@ -33,12 +35,28 @@ use crate::record::{OpenRecord, Shown};
 use crate::replicated::Replicated;
 use crate::shape::identity::{WebIdentityRequest, assume_role_with_web_identity};
 
+pub(crate) use claim_keys::Claim;
 pub(crate) use fetched::IdentityProviders;
 use fetched::Seat;
 pub(crate) use keys::Keys;
-use token::{Token, Vouched, no_provider};
+use token::{Token, TokenClaims, Vouched, invalid, no_provider};
 
-const DENIED: &str = "Not authorized to perform sts:AssumeRoleWithWebIdentity";
+/// Steps charged per byte of a verified token, for parsing and flattening its claims.
+const STEPS_PER_TOKEN_BYTE: u64 = 200;
+
+const RESERVED_ISSUER: &str = "The identity provider's condition keys would collide with built-in keys. Register it \
+                               under a fully qualified host name, with --token-issuer.";
+
+/// The caller of AssumeRoleWithWebIdentity, as the trust policy sees it.
+pub(crate) struct WebIdentity<'a> {
+    pub(crate) provider: &'a OidcProvider,
+    /// The client ID that the token's audience matched.
+    pub(crate) audience: &'a str,
+    pub(crate) session: &'a SessionName,
+    pub(crate) claims: &'a TokenClaims,
+    /// True if the token's `roles` claim lists the role.
+    pub(crate) is_role_authorized: bool,
+}
 
 impl<R: Replicated> Door<R> {
     /// AssumeRoleWithWebIdentity: the one operation whose caller is not known. The proof is in the request.
@@ -96,7 +114,9 @@ impl<R: Replicated> Door<R> {
         let mut refusal = None;
         while let Some(vouched) = vouching.next().await {
             let begun = match vouched {
-                Ok((provider, vouched)) => self.begin_vouched(caller, request, &provider, vouched, record).await,
+                Ok((provider, vouched)) => {
+                    self.begin_vouched(caller, request, &provider, &token, vouched, record).await
+                }
                 Err(error) => Err(error),
             };
             match begun {
@@ -131,16 +151,29 @@ impl<R: Replicated> Door<R> {
         caller: &Caller,
         request: &WebIdentityRequest,
         provider: &OidcProvider,
+        token: &Token<'_>,
         vouched: Vouched,
         record: &mut OpenRecord<'_>,
     ) -> Result<Answer<AssumeRoleWithWebIdentityOutput>, ApiError> {
+        // These checks come before the role is looked up, so that their errors do not reveal whether it exists.
+        if policy::is_reserved_issuer(provider.facts.issuer()) {
+            return Err(invalid(RESERVED_ISSUER));
+        }
+        record.work.steps.take(STEPS_PER_TOKEN_BYTE * request.token.len() as u64);
+        record.work.pause().await?;
+        let claims = token.claims()?;
+        let attributes = &claims.session.attributes;
+        let is_role_authorized = claims.session.authorizes_role(&request.role_arn)?;
+        let session = request.session_name(attributes.name.as_ref())?;
+
         let published =
             self.replicated.read_barrier(deadline(caller)).await.map_err(|_| ErrorCode::ServiceUnavailable)?;
         let (state, now) = (&published.state, self.clock.now());
+        let denied = || not_authorized(Action::AssumeRoleWithWebIdentity);
         let is_same = |known: &&Arc<OidcProvider>| known.changed_at == provider.changed_at;
         state.oidc_provider(&provider.facts.arn).filter(is_same).ok_or_else(denied)?;
         let role = state.role_of_arn(&request.role_arn).ok_or_else(denied)?;
-        let Vouched { subject, audience, methods } = vouched;
+        let Vouched { subject, audience } = vouched;
         let federation = Federation {
             provider: provider.facts.arn.clone(),
             issuer: provider.facts.issuer().into(),
@@ -148,9 +181,9 @@ impl<R: Replicated> Door<R> {
             audience: audience.as_str().into(),
         };
         record.federation = Some(federation.clone());
-        let allowed =
-            may_assume_with_web_identity(caller, now, role, request, &federation, &methods, &mut record.decision);
-        allowed.map_err(|()| denied())?;
+        let identity = WebIdentity { provider, audience: &audience, session: &session, claims, is_role_authorized };
+        may_assume_with_web_identity(caller, now, state, role, &identity, &record.work.steps, &mut record.decision)
+            .map_err(not_authorized)?;
 
         let beginning = Beginning {
             barrier: self.barrier(),
@@ -161,26 +194,28 @@ impl<R: Replicated> Door<R> {
         };
         let asked = SessionAsked {
             account: role.account,
-            holder: Holder::Role { role: role.id, session: request.session.clone() },
+            holder: Holder::Role { role: role.id, session: session.clone() },
             seconds: seconds(&request.limits, role)?,
             mfa: None,
-            source_identity: None,
-            tags: Vec::new(),
-            transitive: Vec::new(),
+            source_identity: attributes.source_identity.clone(),
+            tags: attributes.tags.clone(),
+            transitive: attributes.transitive.clone(),
             policy: request.limits.policy.clone(),
             policies: policies(&request.limits, role, state)?,
             federation: Some(federation),
         };
         let Begun { credentials, packed_percent } = begin(&beginning, asked)?;
-        let principal: Principal = role.session(request.session.clone());
+        let principal: Principal = role.session(session.clone());
         record.principal = Some(principal);
+        record.token_parameters = claims.session.audit_parameters();
         let output = AssumeRoleWithWebIdentityOutput {
             credentials,
             subject_from_web_identity_token: subject,
-            assumed_role_user: assumed_role_user(role, &request.session),
+            assumed_role_user: assumed_role_user(role, &session),
             packed_policy_size: packed_percent,
             provider: provider.facts.arn.as_ref().to_owned(),
             audience,
+            source_identity: attributes.source_identity.as_deref().map(str::to_owned),
         };
         Ok(Answer { output, applied_index: published.applied_index, age: None })
     }
@@ -203,8 +238,8 @@ fn says(error: &ApiError) -> u8 {
     }
 }
 
-fn denied() -> ApiError {
-    ApiError::new(ErrorCode::AccessDenied, DENIED)
+fn not_authorized(action: Action) -> ApiError {
+    ApiError::new(ErrorCode::AccessDenied, format!("Not authorized to perform {}", action.name()))
 }
 
 /// Returns whether an attacker who tries tokens would see this error. An expired token costs as much to verify as a

@@ -1,6 +1,6 @@
 //! The token of an identity provider: a JWT, RFC 7519, signed and in its compact form.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -8,7 +8,9 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 use types::{ApiError, ErrorCode, Timestamp};
 
+use super::claim_keys::{ClaimKeys, parse_payload};
 use super::keys::{Algorithm, Keys};
+use super::session_claims::SessionClaims;
 
 /// Greatest error of a provider's clock.
 const LEEWAY_SECS: f64 = 60.0;
@@ -55,7 +57,6 @@ struct Body {
     exp: Option<f64>,
     nbf: Option<f64>,
     iat: Option<f64>,
-    amr: Option<Texts>,
 }
 
 /// A token whose form is right, and whose signature has not been checked yet.
@@ -64,6 +65,15 @@ pub(crate) struct Token<'t> {
     body: Body,
     signed: &'t [u8],
     signature: Vec<u8>,
+    payload: Vec<u8>,
+    /// Cached, because several providers may verify one token.
+    claims: OnceLock<Result<TokenClaims, ApiError>>,
+}
+
+/// All claims of a verified token.
+pub(crate) struct TokenClaims {
+    pub(crate) keys: ClaimKeys,
+    pub(crate) session: SessionClaims,
 }
 
 /// The claims that a provider vouches for.
@@ -72,8 +82,6 @@ pub(crate) struct Vouched {
     pub(crate) subject: String,
     /// The first one of the token that is the provider's too.
     pub(crate) audience: String,
-    /// The ways in which the subject has proved its identity.
-    pub(crate) methods: Vec<String>,
 }
 
 impl<'t> Token<'t> {
@@ -94,11 +102,14 @@ impl<'t> Token<'t> {
         }
         let decode = |part: &[u8]| URL_SAFE_NO_PAD.decode(part).ok();
         let signed = text.get(..header.len() + 1 + body.len())?;
+        let payload = decode(body)?;
         Some(Self {
             header: serde_json::from_slice(&decode(header)?).ok()?,
-            body: serde_json::from_slice(&decode(body)?).ok()?,
+            body: serde_json::from_slice(&payload).ok()?,
             signature: decode(signature)?,
             signed,
+            payload,
+            claims: OnceLock::new(),
         })
     }
 
@@ -122,7 +133,7 @@ impl<'t> Token<'t> {
     /// # Errors
     /// InvalidIdentityToken, ExpiredIdentityToken, IdentityProviderRejectedClaim.
     pub(crate) fn verify(&self, keys: &Keys, audiences: &[Arc<str>], now: Timestamp) -> Result<Vouched, ApiError> {
-        let Self { header, body, signed, signature } = self;
+        let Self { header, body, signed, signature, .. } = self;
         let algorithm = Algorithm::named(&header.alg).filter(|_| header.crit.is_none());
         let algorithm = algorithm.filter(|_| keys.has(header.kid.as_deref())).ok_or_else(|| invalid(NO_KEY))?;
         if !keys.verify(header.kid.as_deref(), algorithm, signed, signature) {
@@ -149,8 +160,19 @@ impl<'t> Token<'t> {
             return Err(ApiError::new(ErrorCode::IdentityProviderRejectedClaim, text));
         }
         let subject = body.sub.clone().filter(|subject| !subject.is_empty()).ok_or_else(|| missing("sub"))?;
-        let methods = body.amr.as_ref().map_or_else(Vec::new, |methods| methods.as_slice().to_vec());
-        Ok(Vouched { subject, audience, methods })
+        Ok(Vouched { subject, audience })
+    }
+
+    /// Returns all claims. Call [`Self::verify`] first, so that an unauthenticated client cannot cause this work.
+    ///
+    /// # Errors
+    /// InvalidIdentityToken if a claim cannot be honored.
+    pub(crate) fn claims(&self) -> Result<&TokenClaims, ApiError> {
+        let parse = || {
+            let claims = parse_payload(&self.payload)?;
+            Ok(TokenClaims { keys: ClaimKeys::new(&claims)?, session: SessionClaims::new(&claims)? })
+        };
+        self.claims.get_or_init(parse).as_ref().map_err(Clone::clone)
     }
 }
 
@@ -165,7 +187,11 @@ pub(super) fn invalid(text: impl Into<std::borrow::Cow<'static, str>>) -> ApiErr
 
 /// The refusal of an issuer that the account does not know.
 pub(super) fn no_provider(issuer: &str) -> ApiError {
-    let is_harmless = issuer.len() <= ECHOED_CHARS && issuer.bytes().all(|byte| byte.is_ascii_graphic());
-    let issuer = if is_harmless { issuer } else { "the issuer" };
-    invalid(format!("No OpenIDConnect provider found in your account for {issuer}"))
+    invalid(format!("No OpenIDConnect provider found in your account for {}", echoed(issuer, "the issuer")))
+}
+
+/// Returns text from a token if it is safe to quote in an error, and `fallback` otherwise.
+pub(super) fn echoed<'t>(text: &'t str, fallback: &'t str) -> &'t str {
+    let is_harmless = text.len() <= ECHOED_CHARS && text.bytes().all(|byte| byte.is_ascii_graphic());
+    if is_harmless { text } else { fallback }
 }

@@ -119,7 +119,9 @@ fn object(action: Action, given: &str, namespace: &Namespace) -> Result<AskedObj
         Action::CreateAlias | Action::UpdateAlias | Action::DeleteAlias => AskedObject::Arn(given.to_owned()),
         _ if is_of_secrets(action) => AskedObject::Secret(target(given.to_owned(), namespace)?),
         _ if action.name().starts_with("kms:") => AskedObject::Key(KeyTarget::parse(given.to_owned(), namespace)?),
-        Action::AssumeRole => AskedObject::Role(given.to_owned()),
+        Action::AssumeRole | Action::AssumeRoleWithWebIdentity | Action::TagSession | Action::SetSourceIdentity => {
+            AskedObject::Role(given.to_owned())
+        }
         _ => AskedObject::Arn(given.to_owned()),
     })
 }

@@ -80,9 +80,9 @@ pub(crate) use simulate::{
     get_context_keys_for_principal_policy, read_simulated, simulate_custom_policy, simulate_principal_policy,
 };
 pub(crate) use sts::{
-    AccessKeyInfoRequest, AssumeRoleRequest, CallerIdentityRequest, MfaCode, SessionLimits, SessionTokenRequest,
-    WebIdentityRequest, assume_role, assume_role_with_web_identity, get_access_key_info, get_caller_identity,
-    get_session_token, no_such_access_key,
+    AccessKeyInfoRequest, AssumeRoleRequest, CallerIdentityRequest, MfaCode, SessionAttributes, SessionLimits,
+    SessionTokenRequest, WebIdentityRequest, assume_role, assume_role_with_web_identity, get_access_key_info,
+    get_caller_identity, get_session_token, no_such_access_key,
 };
 pub(crate) use tags::{
     list_policy_tags, list_role_tags, list_user_tags, tag_policy, tag_role, tag_user, untag_policy, untag_role,

@@ -80,6 +80,11 @@ pub(crate) fn create_open_id_connect_provider(
     let issuer = url.strip_prefix(SCHEME).filter(|issuer| is_address(issuer)).ok_or_else(|| {
         invalid("Invalid Open ID Connect Provider URL: it begins with https:// and has neither a query nor a fragment.")
     })?;
+    if policy::is_reserved_issuer(issuer) {
+        return Err(invalid(
+            "The provider's condition keys would collide with built-in keys. Use a fully qualified host name in its URL.",
+        ));
+    }
     let is_fit = |issuer: &String| issuer.len() <= *URL_CHARS.end() && is_url(issuer);
     if !input.token_issuer.as_ref().is_none_or(is_fit) {
         return Err(invalid("The issuer in the tokens begins with https:// and has at most 255 characters."));

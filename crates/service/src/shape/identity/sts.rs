@@ -93,9 +93,64 @@ pub(crate) struct AssumeRoleRequest {
 #[derive(Debug)]
 pub(crate) struct WebIdentityRequest {
     pub(crate) role_arn: String,
-    pub(crate) session: SessionName,
+    /// Optional, because the token may name the session.
+    session: Option<SessionName>,
     pub(crate) limits: SessionLimits,
     pub(crate) token: Plaintext,
+}
+
+impl WebIdentityRequest {
+    /// Returns the session name, from the request or from the token.
+    ///
+    /// # Errors
+    /// Validation if neither has a name, or if the names differ.
+    pub(crate) fn session_name(&self, claimed: Option<&SessionName>) -> Result<SessionName, ApiError> {
+        match (self.session.as_ref(), claimed) {
+            (Some(given), Some(claimed)) if given != claimed => {
+                let text = "RoleSessionName differs from the token's claim https://aws.amazon.com/role_session_name. \
+                            Omit it, or pass the same name.";
+                Err(ApiError::new(ErrorCode::Validation, text))
+            }
+            (Some(name), _) | (None, Some(name)) => Ok(name.clone()),
+            (None, None) => Err(ApiError::validation(
+                "Value null at 'roleSessionName' failed to satisfy constraint: Member must not be null",
+            )),
+        }
+    }
+}
+
+/// The attributes that a web identity token sets on its session.
+#[derive(Debug)]
+pub(crate) struct SessionAttributes {
+    pub(crate) name: Option<SessionName>,
+    pub(crate) source_identity: Option<Arc<str>>,
+    pub(crate) tags: Vec<Tag>,
+    pub(crate) transitive: Vec<Arc<str>>,
+}
+
+impl SessionAttributes {
+    /// Validates the attributes by the rules of AssumeRole.
+    ///
+    /// # Errors
+    /// Validation, InvalidParameter.
+    pub(crate) fn parse(
+        name: Option<String>,
+        source_identity: Option<String>,
+        tags: Vec<TagInput>,
+        transitive: Vec<String>,
+    ) -> Result<Self, ApiError> {
+        let mut constraints = Constraints::default();
+        let name = name.map(|name| take_session(&mut constraints, Some(name)));
+        let tags = take_session_tags(&mut constraints, tags, &transitive);
+        take_source_identity(&mut constraints, source_identity.as_deref());
+        constraints.finish()?;
+        Ok(Self {
+            name: name.as_deref().map(session_name).transpose()?,
+            source_identity: source_identity.map(Arc::from),
+            transitive: check_session_tags(&tags, transitive)?,
+            tags,
+        })
+    }
 }
 
 /// Parses GetCallerIdentity.
@@ -135,19 +190,14 @@ pub(crate) fn assume_role(input: AssumeRoleInput, _: &Namespace) -> Result<Assum
     let role_arn = constraints.required("roleArn", input.role_arn, ARN_CHARS);
     let session = take_session(&mut constraints, input.role_session_name);
     let limits = take_limits(&mut constraints, input.duration_seconds, input.policy, input.policy_arns);
-    let given: Vec<TagInput> = input.tags.unwrap_or_default();
-    let tags = tags::take(&mut constraints, Some(given));
     let transitive = input.transitive_tag_keys.unwrap_or_default();
-    constraints.members("transitiveTagKeys", Some(transitive.len()), 0..=limits::TAGS_PER_IDENTITY);
+    let tags = take_session_tags(&mut constraints, input.tags.unwrap_or_default(), &transitive);
     if let Some(id) = &input.external_id {
         constraints.text("externalId", Some(id.clone()), EXTERNAL_ID_CHARS);
         constraints.pattern("externalId", id, &EXTERNAL_ID);
     }
     let code = take_code(&mut constraints, input.serial_number, input.token_code.as_ref());
-    if let Some(identity) = &input.source_identity {
-        constraints.text("sourceIdentity", Some(identity.clone()), SOURCE_IDENTITY_CHARS);
-        constraints.pattern("sourceIdentity", identity, &NAME);
-    }
+    take_source_identity(&mut constraints, input.source_identity.as_deref());
     constraints.finish()?;
     if !is_arn(&role_arn) {
         return Err(ApiError::new(ErrorCode::Validation, format!("{role_arn} is invalid")));
@@ -155,18 +205,13 @@ pub(crate) fn assume_role(input: AssumeRoleInput, _: &Namespace) -> Result<Assum
     if input.provided_contexts.is_some_and(|contexts| !contexts.is_empty()) {
         return Err(ApiError::new(ErrorCode::Validation, "ProvidedContexts are not supported."));
     }
-    tags::check(&tags).map_err(|error| ApiError { code: ErrorCode::InvalidParameter, ..error })?;
-    let is_tag = |key: &String| tags.iter().any(|tag| tag.key.eq_ignore_ascii_case(key));
-    if !transitive.iter().all(is_tag) {
-        let text = "The specified transitive tag key must be included in the requested tags.";
-        return Err(ApiError::new(ErrorCode::InvalidParameter, text));
-    }
+    let transitive = check_session_tags(&tags, transitive)?;
     Ok(AssumeRoleRequest {
         role_arn,
         session: session_name(&session)?,
         limits: limits.checked()?,
         tags,
-        transitive: transitive.into_iter().map(Arc::from).collect(),
+        transitive,
         external_id: input.external_id,
         code: code?,
         source_identity: input.source_identity.map(Arc::from),
@@ -179,7 +224,7 @@ pub(crate) fn assume_role_with_web_identity(
 ) -> Result<WebIdentityRequest, ApiError> {
     let mut constraints = Constraints::default();
     let role_arn = constraints.required("roleArn", input.role_arn, ARN_CHARS);
-    let session = take_session(&mut constraints, input.role_session_name);
+    let session = input.role_session_name.map(|name| take_session(&mut constraints, Some(name)));
     match &input.web_identity_token {
         Some(token) => {
             constraints.sensitive("webIdentityToken", Some(token.len()), limits::IDENTITY_TOKEN_CHARS);
@@ -197,7 +242,7 @@ pub(crate) fn assume_role_with_web_identity(
     }
     Ok(WebIdentityRequest {
         role_arn,
-        session: session_name(&session)?,
+        session: session.as_deref().map(session_name).transpose()?,
         limits: limits.checked()?,
         token: input.web_identity_token.unwrap_or_else(|| Plaintext::new(Vec::new())),
     })
@@ -211,6 +256,36 @@ impl SessionLimits {
             return Err(ApiError::new(ErrorCode::MalformedPolicyDocument, text));
         }
         Ok(self)
+    }
+}
+
+fn take_session_tags(constraints: &mut Constraints, given: Vec<TagInput>, transitive: &[String]) -> Vec<Tag> {
+    let tags = tags::take(constraints, Some(given));
+    constraints.members("transitiveTagKeys", Some(transitive.len()), 0..=limits::TAGS_PER_IDENTITY);
+    tags
+}
+
+/// Checks the tags as a set, and returns the transitive keys without duplicates.
+fn check_session_tags(tags: &[Tag], transitive: Vec<String>) -> Result<Vec<Arc<str>>, ApiError> {
+    tags::check(tags).map_err(|error| ApiError { code: ErrorCode::InvalidParameter, ..error })?;
+    let mut keys: Vec<Arc<str>> = Vec::new();
+    for key in transitive {
+        if !tags.iter().any(|tag| tag.key.eq_ignore_ascii_case(&key)) {
+            let text = "The specified transitive tag key must be included in the requested tags.";
+            return Err(ApiError::new(ErrorCode::InvalidParameter, text));
+        }
+        // A repeated key would conflict with itself when the session assumes another role.
+        if !keys.iter().any(|known| known.eq_ignore_ascii_case(&key)) {
+            keys.push(key.into());
+        }
+    }
+    Ok(keys)
+}
+
+fn take_source_identity(constraints: &mut Constraints, given: Option<&str>) {
+    if let Some(identity) = given {
+        constraints.text("sourceIdentity", Some(identity.to_owned()), SOURCE_IDENTITY_CHARS);
+        constraints.pattern("sourceIdentity", identity, &NAME);
     }
 }
 

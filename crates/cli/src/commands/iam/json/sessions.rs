@@ -25,7 +25,7 @@ objects! {
     GetAccessKeyInfoResponse(it) { "Account": it.account }
     GetSessionTokenResponse(it) { "Credentials": it.credentials }
     AssumeRoleResponse(it) { "Credentials": it.credentials, "AssumedRoleUser": it.assumed_role_user, "PackedPolicySize": it.packed_policy_size, "SourceIdentity": it.source_identity }
-    AssumeRoleWithWebIdentityResponse(it) { "Credentials": it.credentials, "SubjectFromWebIdentityToken": it.subject_from_web_identity_token, "AssumedRoleUser": it.assumed_role_user, "PackedPolicySize": it.packed_policy_size, "Provider": it.provider, "Audience": it.audience }
+    AssumeRoleWithWebIdentityResponse(it) { "Credentials": it.credentials, "SubjectFromWebIdentityToken": it.subject_from_web_identity_token, "AssumedRoleUser": it.assumed_role_user, "PackedPolicySize": it.packed_policy_size, "Provider": it.provider, "Audience": it.audience, "SourceIdentity": it.source_identity }
     MfaDevice(it) { "UserName": it.user_name, "SerialNumber": it.serial_number, "EnableDate": it.enable_date }
     ListMfaDevicesResponse(it) { "MFADevices": it.mfa_devices }
     CreateOidcProviderResponse(it) { "OpenIDConnectProviderArn": it.open_id_connect_provider_arn, "Tags": it.tags }

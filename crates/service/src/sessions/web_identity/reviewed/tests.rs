@@ -87,7 +87,7 @@ async fn a_token_is_good_if_the_api_server_knows_it_as_the_same() {
     let provider = server(said.clone(), &barrier).await;
     let providers = IdentityProviders::new(barrier);
     let token = Plaintext::new(b"a.b.c\n".to_vec());
-    let vouched = || Vouched { subject: SUBJECT.to_owned(), audience: AUDIENCE.to_owned(), methods: Vec::new() };
+    let vouched = || Vouched { subject: SUBJECT.to_owned(), audience: AUDIENCE.to_owned() };
     let review = async |changed_at, may_be_here| {
         let provider = OidcProvider { changed_at, ..provider.clone() };
         providers.review(&provider, &token, &vouched(), may_be_here, &Seat::new()).await.err().map(|error| error.code)
