@@ -132,7 +132,7 @@ fn decimal(number: &Number) -> Option<String> {
 /// Parses the payload of a token.
 ///
 /// # Errors
-/// InvalidIdentityToken if an object repeats a name, since parsers disagree on which value counts (RFC 7519, section 4).
+/// InvalidIdentityToken if an object repeats a name, as RFC 7519 permits: parsers disagree on its value.
 pub(super) fn parse_payload(payload: &[u8]) -> Result<Map<String, Value>, ApiError> {
     match serde_json::from_slice(payload) {
         Ok(Unique(Value::Object(claims))) => Ok(claims),

@@ -82,7 +82,7 @@ pub(crate) fn create_open_id_connect_provider(
     })?;
     if policy::is_reserved_issuer(issuer) {
         return Err(invalid(
-            "The provider's condition keys would collide with built-in keys. Use a fully qualified host name in its URL.",
+            "The provider's condition keys would collide with built-in keys. Use a fully qualified host name.",
         ));
     }
     let is_fit = |issuer: &String| issuer.len() <= *URL_CHARS.end() && is_url(issuer);
