@@ -21,6 +21,8 @@ pub struct RecoveredSecret {
     pub backup: String,
     /// Time when the backup was begun, in milliseconds since the epoch of Unix.
     pub backup_at_ms: u64,
+    /// True if the secret has got the resource policy of the one that was recovered.
+    pub policy_restored: bool,
 }
 
 impl Client {
@@ -39,7 +41,7 @@ impl Client {
         let (secret_id, client_request_token) = (secret_id.into(), new_token());
         let request = pb::RecoverSecretRequest { secret_id, at_ms, new_name, client_request_token };
         let answer = self.cluster.search(Repeat::Harmless, request).await?;
-        let pb::RecoverSecretResponse { arn, name, version_id, backup, backup_at_ms, .. } = answer;
-        Ok(RecoveredSecret { arn, name, version_id, backup, backup_at_ms })
+        let pb::RecoverSecretResponse { arn, name, version_id, backup, backup_at_ms, policy_restored, .. } = answer;
+        Ok(RecoveredSecret { arn, name, version_id, backup, backup_at_ms, policy_restored })
     }
 }

@@ -13,6 +13,7 @@
 #![cfg_attr(not(test), warn(clippy::indexing_slicing))]
 
 mod access;
+mod action;
 mod arn;
 mod compiled;
 mod condition;
@@ -27,6 +28,7 @@ mod lint;
 mod pattern;
 mod principal;
 mod public;
+mod scope;
 mod simulate;
 mod subject;
 mod template;
@@ -34,6 +36,7 @@ mod value;
 mod web_identity;
 
 pub use access::{Access, access};
+pub use action::{Action, Tier};
 pub use condition::{Condition, Family, Operator, Order, Quantifier};
 pub use context::Context;
 pub use decision::{Cause, Decision, Layer, Outcome};
@@ -45,6 +48,7 @@ pub use layers::{Layers, Named, ResourceLayer, Rule};
 pub use lint::{Lint, Severity, has_resource, lint};
 pub use pattern::{ActionPattern, ResourcePattern};
 pub use principal::PrincipalPattern;
+pub use scope::Scope;
 pub use simulate::{
     ContextEntry, EntryKind, EvaluationResult, MatchedStatement, Simulation, SimulationError, Source, simulate,
     simulate_pairs,

@@ -12,6 +12,7 @@ use ::backups::provider_id;
 use api::{Entries, Value, answers};
 use consensus::{Proposal, ProposeError, Receipt, Replica};
 use key_service::{ProviderKind, ProviderName};
+use policy::Scope;
 use state::{Applied, BackupProgress, Command, KeptBackups, Keyring, Refusal, SetKeyring};
 use tokio::sync::Mutex;
 use types::{ApiError, ErrorCode, Namespace, NodeId, Plaintext, Principal, ProposalId, Timestamp, limits};
@@ -21,11 +22,11 @@ use crate::api::cluster::{
     AddProviderInput, ChangeKeyringInput, CredentialInput, NewSharesInput, ProviderInput, SealInput, SealStatusInput,
     UnsealInput, VerifyProvidersInput,
 };
-use crate::authorize::{Action, Authorized};
+use crate::authorize::{Action, Authorized, Object, Target};
 use crate::backups::{Kept, kept_backups};
 use crate::caller::{Answer, Caller};
 use crate::cluster::{Administration, OfCluster, no_resource};
-use crate::door::{UseCase, not_proposed};
+use crate::door::{UseCase, View, not_proposed};
 use crate::service::Service;
 
 /// Time for a change of the keyring to be applied, over changes of the leader.
@@ -415,6 +416,25 @@ pub(crate) struct ChangeKeyringRequest {
     asked: Arc<(KeyringChange, Vec<Given>)>,
 }
 
+impl Target for ChangeKeyringRequest {
+    fn resource(&self) -> Option<&str> {
+        None
+    }
+
+    fn object<'v>(&'v self, _: &'v View<'_>) -> Object<'v> {
+        Object::Any
+    }
+
+    fn scope(&self) -> Option<Scope> {
+        Some(match self.asked.0 {
+            KeyringChange::RotateBarrier => Scope::RotateBarrier,
+            KeyringChange::RotateRoot => Scope::RotateRoot,
+            KeyringChange::AddProvider(_) => Scope::AddProvider,
+            KeyringChange::RemoveProvider(_) => Scope::RemoveProvider,
+        })
+    }
+}
+
 impl UseCase for ChangeKeyring {
     type Input = ChangeKeyringInput;
     type Request = ChangeKeyringRequest;
@@ -510,7 +530,7 @@ impl Administration for VerifyProviders {
     }
 }
 
-no_resource!(ChangeKeyringRequest, VerifyProvidersRequest);
+no_resource!(VerifyProvidersRequest);
 
 fn given(credentials: Option<Vec<CredentialInput>>) -> Result<Vec<Given>, ApiError> {
     let credentials = credentials.unwrap_or_default();

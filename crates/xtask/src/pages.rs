@@ -16,6 +16,7 @@ const PAGES: &[&str] = &[
     "deploy/console.md",
     "deploy/databases.md",
     "deploy/observability/README.md",
+    "deploy/privileges.md",
     "deploy/watch.md",
     "proto/README.md",
     "proto/conformance.md",

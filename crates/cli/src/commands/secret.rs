@@ -475,8 +475,11 @@ async fn recover(
         "VersionId": version,
         "Backup": recovered.backup,
         "BackupDate": at,
+        "PolicyRestored": recovered.policy_restored,
     });
-    let sentence = format!("{}: saved as version {version}, with the value in the backup of {at}", recovered.name);
+    let policy = if recovered.policy_restored { "; its resource policy was restored" } else { "" };
+    let sentence =
+        format!("{}: saved as version {version}, with the value in the backup of {at}{policy}", recovered.name);
     output.print_done(&json, &sentence, version)
 }
 

@@ -8,11 +8,14 @@
 //! Only full ARNs lead to another account, and of KMS only the operations for which AWS has it. A test asks every
 //! operation for objects of another account.
 
-use types::{AccountId, ApiError};
+use policy::Scope;
+use types::{AccountId, ApiError, Principal};
 
 use super::object::{KeyObject, Object, SecretObject};
 use super::{Action, Decision, Denied, Effect, Target, decide, refusal};
 use crate::door::View;
+
+const ROOT_ONLY: &str = "because only root may change the certificate authorities or add an unseal provider";
 
 impl View<'_> {
     /// Returns whether the request is in the account of its caller.
@@ -50,18 +53,34 @@ impl View<'_> {
     }
 }
 
-/// The refusal of actions that no policy can allow: administration of the cluster by a tenant, and the use of an object
-/// without a policy of its own by another account.
+/// The refusal of actions that no policy can allow: administration of the cluster by a tenant, root-only actions by
+/// anyone else, and the use of an object without a policy of its own by another account.
 pub(super) fn denied(view: &View<'_>, action: Action, object: &Object<'_>, given: Option<&str>) -> Option<Denied> {
     let caller = view.principal.account();
     let reason = if action.administers() && !caller.is_some_and(|account| view.state().is_first_account(account)) {
         "because only the account that the cluster was started with administers it".to_owned()
+    } else if action.is_root_only() && !is_root(view) {
+        ROOT_ONLY.to_owned()
     } else if !view.is_at_home() && super::resource_layer(view, object).is_none() {
         format!("because no resource-based policy allows the {} action", action.name())
     } else {
         return None;
     };
+    Some(whatever_the_policies(view, action, given, &reason))
+}
+
+/// The refusal of a root-only scope of an action to anyone else.
+pub(super) fn denied_in_scope(view: &View<'_>, action: Action, scope: Option<Scope>) -> Option<Denied> {
+    let is_denied = scope.is_some_and(Scope::is_root_only) && !is_root(view);
+    is_denied.then(|| whatever_the_policies(view, action, None, ROOT_ONLY))
+}
+
+const fn is_root(view: &View<'_>) -> bool {
+    matches!(view.principal, Principal::Root(_))
+}
+
+fn whatever_the_policies(view: &View<'_>, action: Action, given: Option<&str>, reason: &str) -> Denied {
     let decision = Decision::without_policy(Effect::Deny, policy::Layer::Guardrail);
-    let error: ApiError = refusal(view, action, given, &reason);
-    Some(Denied { decision, error })
+    let error: ApiError = refusal(view, action, given, reason);
+    Denied { decision, error }
 }

@@ -3,28 +3,91 @@
 //!
 //! A question is answered from the state at hand, as if another principal had made the request. The caller needs the
 //! permission to simulate, and the permission to read the policy of the object, since an answer quotes both.
+//!
+//! An action that needs the KMS key of a secret is explained as allowed only if the key allows it too.
 
-use policy::{Context, Explanation, Layer, Layers, Outcome};
+use policy::{Context, Explanation, Layer, Layers, Outcome, Scope};
+use state::KeyManager;
 use types::{ApiError, ErrorCode};
 
 use super::{
-    Action, Granted, Object, accounts, conditions, is_granted, is_unlimited, layers, named, resource_layer, subject,
+    Action, Granted, Object, SecretObject, accounts, conditions, is_granted, is_unlimited, key_via_secrets, layers,
+    must_be_allowed, named, resource_layer, subject,
 };
 use crate::api::identity::{ExplainDecisionOutput, ExplainedStatement, Position};
 use crate::door::View;
+use crate::secrets::{KeyUse, key_uses};
 
 /// Explains the answer that the principal of the view would get. `given` are the condition keys that the request would
-/// have; they replace the ones that the cluster fills in by itself.
+/// have; they replace the ones that the cluster fills in by itself. `asker` is the view of the caller.
 ///
 /// # Errors
 /// InternalService for a principal that makes no requests.
 pub(crate) fn explain(
+    asker: &View<'_>,
     view: &View<'_>,
     action: Action,
     object: &Object<'_>,
     given: &[(String, Vec<String>)],
 ) -> Result<ExplainDecisionOutput, ApiError> {
-    if let Some(denied) = accounts::denied(view, action, object, None) {
+    let is_allowed = |explained: &ExplainDecisionOutput| explained.decision == Outcome::Allow.eval_decision();
+    let mut explained = explain_one(view, action, object, given)?;
+    if !is_allowed(&explained) {
+        return Ok(explained);
+    }
+    for used in keys_of(view, action, object).iter().filter(|used| used.key.manager == KeyManager::Customer) {
+        let key = key_via_secrets(used.key, &used.context, view);
+        let (of_key, arn) = (explain_one(view, used.action, &key, given)?, key.arn().unwrap_or_default());
+        if !is_allowed(&of_key) {
+            let needed = format!("{} on the secret's KMS key {arn}", used.action.name());
+            let reason = format!("because it needs {needed}, which is denied {}", of_key.reason);
+            return Ok(match may_quote_policy(asker, used) {
+                true => ExplainDecisionOutput { reason, ..of_key },
+                false => ExplainDecisionOutput {
+                    decision: of_key.decision,
+                    layer: of_key.layer,
+                    needed: vec![needed],
+                    ..without_policies(Outcome::ImplicitDeny, Layer::Resource, reason)
+                },
+            });
+        }
+        if !used.key.is_enabled() {
+            explained.reason.push_str(&format!("; but the request fails while the KMS key {arn} is not enabled"));
+            break;
+        }
+    }
+    Ok(explained)
+}
+
+/// The uses of KMS keys that an action on an object needs.
+pub(super) fn keys_of<'v>(view: &'v View<'_>, action: Action, object: &Object<'_>) -> Vec<KeyUse<'v>> {
+    match object {
+        Object::Secret(SecretObject { secret: Some(secret), .. }) => key_uses(action, secret, view.state()),
+        _ => Vec::new(),
+    }
+}
+
+/// Returns whether the caller may see the policy of a key.
+pub(super) fn may_quote_policy(asker: &View<'_>, used: &KeyUse<'_>) -> bool {
+    let key = Object::Key(super::KeyObject::found(used.key, asker));
+    must_be_allowed(asker, Action::GetKeyPolicy, &key, None).is_ok()
+}
+
+/// The scope of an action that the given condition keys name.
+fn given_scope(action: Action, given: &[(String, Vec<String>)]) -> Option<Scope> {
+    let (_, values) = given.iter().rfind(|(key, _)| key.eq_ignore_ascii_case(Scope::KEY))?;
+    Scope::ALL.iter().copied().find(|scope| scope.action() == action && values.iter().any(|name| name == scope.name()))
+}
+
+/// Explains the decision on one object.
+fn explain_one(
+    view: &View<'_>,
+    action: Action,
+    object: &Object<'_>,
+    given: &[(String, Vec<String>)],
+) -> Result<ExplainDecisionOutput, ApiError> {
+    let in_scope = || accounts::denied_in_scope(view, action, given_scope(action, given));
+    if let Some(denied) = accounts::denied(view, action, object, None).or_else(in_scope) {
         return Ok(without_policies(Outcome::ImplicitDeny, denied.decision.layer, denied.error.message.into_owned()));
     }
     if is_unlimited(view, object) {

@@ -23,22 +23,20 @@ use crate::shape::keys::{
     UpdateKeyDescriptionRequest, alias_arn, key_arn,
 };
 
-impl Action {
-    /// The operation that a grant must permit, for the grant to allow the action.
-    pub(super) const fn granted_by(self) -> Option<GrantOperation> {
-        Some(match self {
-            Self::Encrypt => GrantOperation::Encrypt,
-            Self::Decrypt => GrantOperation::Decrypt,
-            Self::GenerateDataKey => GrantOperation::GenerateDataKey,
-            Self::GenerateDataKeyWithoutPlaintext => GrantOperation::GenerateDataKeyWithoutPlaintext,
-            Self::ReEncryptFrom => GrantOperation::ReEncryptFrom,
-            Self::ReEncryptTo => GrantOperation::ReEncryptTo,
-            Self::CreateGrant => GrantOperation::CreateGrant,
-            Self::RetireGrant => GrantOperation::RetireGrant,
-            Self::DescribeKey => GrantOperation::DescribeKey,
-            _ => return None,
-        })
-    }
+/// The operation that a grant must permit, for the grant to allow the action.
+pub(super) const fn granted_by(action: Action) -> Option<GrantOperation> {
+    Some(match action {
+        Action::Encrypt => GrantOperation::Encrypt,
+        Action::Decrypt => GrantOperation::Decrypt,
+        Action::GenerateDataKey => GrantOperation::GenerateDataKey,
+        Action::GenerateDataKeyWithoutPlaintext => GrantOperation::GenerateDataKeyWithoutPlaintext,
+        Action::ReEncryptFrom => GrantOperation::ReEncryptFrom,
+        Action::ReEncryptTo => GrantOperation::ReEncryptTo,
+        Action::CreateGrant => GrantOperation::CreateGrant,
+        Action::RetireGrant => GrantOperation::RetireGrant,
+        Action::DescribeKey => GrantOperation::DescribeKey,
+        _ => return None,
+    })
 }
 
 /// Requests on the key that they name.

@@ -19,12 +19,12 @@
 
 mod access;
 mod accounts;
-mod action;
 mod conditions;
 mod explain;
 mod identities;
 mod keys;
 mod object;
+mod saved;
 mod secrets;
 mod sessions;
 
@@ -33,16 +33,17 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 use audit::Resource;
-use policy::{Context, Layers, Named, Policy, ResourceLayer, Rule, Subject, SubjectKind};
+use policy::{Context, Layers, Named, Policy, ResourceLayer, Rule, Scope, Subject, SubjectKind};
 use state::{Document, EncryptionKey, Grant, GrantUse, HeldPolicy, KeyManager, PrincipalPolicies, Secret};
 use types::{AccountId, ApiError, ErrorCode, Principal, Steps, Tag, limits};
 
 pub(crate) use access::{Terms, terms, terms_of_stranger};
-pub use action::Action;
 pub(crate) use conditions::Conditions;
 pub(crate) use explain::explain;
 pub(crate) use keys::{NewKey, Source};
 pub(crate) use object::{KeyObject, Object, SecretObject};
+pub use policy::Action;
+pub(crate) use saved::{PlannedSecret, SavedSecret, no_policy};
 pub(crate) use secrets::{CurrentValue, on_their_secret};
 pub(crate) use sessions::{RoleObject, may_assume_with_web_identity};
 
@@ -112,7 +113,14 @@ pub(crate) trait Target {
     fn object<'v>(&'v self, view: &'v View<'_>) -> Object<'v>;
 
     /// The condition keys of the request itself, beside those of its caller and its object.
-    fn conditions<'v>(&'v self, _: &mut Conditions<'_, 'v>, _: &'v View<'_>) {}
+    fn conditions<'v>(&'v self, keys: &mut Conditions<'_, 'v>, _: &'v View<'_>) {
+        keys.set_some(Scope::KEY, self.scope().map(Scope::name));
+    }
+
+    /// The part of its action that the request is, if the action has several.
+    fn scope(&self) -> Option<Scope> {
+        None
+    }
 
     /// The account of what the request names in full; `None` where that can only be the caller's own.
     fn owner(&self) -> Option<AccountId> {
@@ -156,7 +164,10 @@ pub(crate) fn authorize_any(
     trace: &mut Option<Decision>,
 ) -> Result<(), ApiError> {
     let object = request.object(view);
-    let decided = decide(view, action, &object, request.resource(), &|keys| request.conditions(keys, view));
+    let decided = match accounts::denied_in_scope(view, action, request.scope()) {
+        Some(denied) => Err(denied),
+        None => decide(view, action, &object, request.resource(), &|keys| request.conditions(keys, view)),
+    };
     let resource = object.recorded(view, decided.is_ok());
     match decided {
         Ok(decision) => {
@@ -175,6 +186,11 @@ pub(crate) fn authorize_any(
             Err(denied.error)
         }
     }
+}
+
+/// The object of a request as the audit trail shows it, for a decision that was made on another object.
+pub(crate) fn recorded_resource(view: &View<'_>, request: &dyn Target) -> Option<Resource> {
+    request.object(view).recorded(view, false)
 }
 
 /// Returns whether a policy that has a say about a request asks for the tags of secrets, or for other facts that change
@@ -213,11 +229,15 @@ pub(crate) fn may_use_key(
         };
     }
     let context = context();
-    let object = KeyObject { is_via_secrets: true, ..KeyObject::found(key, view) }.with_context(&context);
-    match decide(view, action, &Object::Key(object), None, &|_| ()) {
+    match decide(view, action, &key_via_secrets(key, &context, view), None, &|_| ()) {
         Ok(_) => Ok(()),
         Err(_) => Err(ApiError::new(ErrorCode::AccessDenied, "Access to KMS is not allowed")),
     }
+}
+
+/// A key as Secrets Manager uses it for a caller.
+fn key_via_secrets<'v>(key: &'v EncryptionKey, context: &'v BTreeMap<String, String>, view: &View<'_>) -> Object<'v> {
+    Object::Key(KeyObject { is_via_secrets: true, ..KeyObject::found(key, view) }.with_context(context))
 }
 
 /// Returns whether this policy would keep the caller from giving the secret another one. The test is a request that
@@ -480,10 +500,14 @@ enum Granted {
 
 /// Looks for a grant of the key that allows the action.
 fn is_granted(view: &View<'_>, action: Action, object: &Object<'_>) -> Granted {
+    is_granted_to(view, action, object, || Grantee::of(view))
+}
+
+fn is_granted_to(view: &View<'_>, action: Action, object: &Object<'_>, grantee: impl FnOnce() -> Grantee) -> Granted {
     let Object::Key(KeyObject { key: Some(key), context, granting, retired, .. }) = object else { return Granted::No };
-    let Some(operation) = action.granted_by() else { return Granted::No };
+    let Some(operation) = keys::granted_by(action) else { return Granted::No };
     let wanted = GrantUse { operation, context: *context, granting: *granting };
-    let caller = Grantee::of(view);
+    let caller = grantee();
     if let Some(grant) = retired {
         // The retiring principal of a grant may end that one, and no other.
         let may_retire = grant.terms.retiring.as_deref().is_some_and(|arn| caller.is(arn, grant));

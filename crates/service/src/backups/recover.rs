@@ -2,6 +2,14 @@
 //!
 //! This node reads the backup until the secret has come, which may take minutes. The value is written as if its caller
 //! had brought it, with the rights of the caller.
+//!
+//! The request is authorized against the secret in the backup (`plan`), and the value is stored only under the tags,
+//! key and policy of that secret (`protection`, `writes`).
+
+pub(crate) mod plan;
+mod protection;
+mod retarget;
+mod writes;
 
 use std::io::Read;
 use std::ops::ControlFlow;
@@ -11,25 +19,23 @@ use std::time::Duration;
 use ::backups::{BackupName, OpenBackup, PlaceError};
 use api::answers;
 use key_service::Barrier;
-use state::{BackupTerms, Record, Secret, Version};
+use state::{BackupTerms, Document, Record, RecordKind, Secret, Version};
 use storage::backup::{BackupError, BackupReader};
 use types::{
     ApiError, ErrorCode, KeyId, Namespace, SecretArn, SecretId, SecretName, StagingLabel, Timestamp, VersionId,
 };
 
+use self::plan::{RecoverRequest, may_read_backups, plan};
+use self::writes::{Recovery, Stored};
 use super::place;
 use crate::api::backups::RecoverSecretInput;
-use crate::api::{CreateSecretInput, PutSecretValueInput, SecretValue, TagInput};
-use crate::authorize::{Action, authorize};
+use crate::authorize::Action;
 use crate::caller::{Answer, Caller};
-use crate::cluster::OfCluster;
 use crate::door::deadline;
 use crate::keys::new_uuid;
 use crate::record::{OpenRecord, Shown};
-use crate::registry::may_read;
-use crate::secrets::{CreateSecret, PutSecretValue, saved_value};
 use crate::service::Service;
-use crate::shape::{self, SecretTarget};
+use crate::shape;
 use crate::work::Work;
 
 /// Longest time of a search.
@@ -48,6 +54,8 @@ pub struct RecoverSecretOutput {
     pub backup: String,
     /// Time when the backup was begun.
     pub backup_at: Timestamp,
+    /// True if the secret has got the resource policy of the one that was recovered.
+    pub policy_restored: bool,
 }
 
 answers! {
@@ -57,30 +65,26 @@ answers! {
         "VersionId": recovered.version_id,
         "Backup": recovered.backup,
         "BackupAtMs": recovered.backup_at.as_millis(),
+        "PolicyRestored": recovered.policy_restored,
     }
 }
 
 /// The search that a caller may ask for.
 struct Search {
-    target: SecretTarget,
+    request: RecoverRequest,
     namespace: Namespace,
     at: Timestamp,
     terms: BackupTerms,
 }
 
-/// A secret in a backup.
-struct Found {
-    backup: BackupName,
-    at: Timestamp,
-    secret: Arc<Secret>,
+/// The result of a search in a backup.
+pub(crate) struct Seen {
+    /// Time when the backup was begun.
+    pub(crate) at: Timestamp,
+    pub(crate) secret: Option<Arc<Secret>>,
     /// The version with the label AWSCURRENT.
-    current: Arc<Version>,
-}
-
-/// The write that gives the cluster the value again.
-enum Restoring {
-    Version(PutSecretValueInput),
-    Secret(CreateSecretInput),
+    pub(crate) current: Option<Arc<Version>>,
+    pub(crate) policy: Option<Document>,
 }
 
 impl Service {
@@ -92,19 +96,10 @@ impl Service {
     ) -> Result<Answer<RecoverSecretOutput>, ApiError> {
         let mut record = self.door.open_record(Action::ReadBackup, caller);
         let read = Box::pin(self.read_backup(caller, input, &mut record)).await;
-        let (restoring, backup, backup_at) = record.end(read).await?;
-        let caller = caller.arriving_now();
-        let (arn, name, version_id, applied_index) = match restoring {
-            Restoring::Version(input) => {
-                let Answer { output, applied_index, .. } = self.door.write::<PutSecretValue>(&caller, input).await?;
-                (output.arn, output.name, Some(output.version_id), applied_index)
-            }
-            Restoring::Secret(input) => {
-                let Answer { output, applied_index, .. } = self.door.write::<CreateSecret>(&caller, input).await?;
-                (output.arn, output.name, output.version_id, applied_index)
-            }
-        };
-        let output = RecoverSecretOutput { arn, name, version_id, backup: backup.to_string(), backup_at };
+        let (recovery, backup, backup_at) = record.end(read).await?;
+        let Stored { arn, name, version_id, policy_restored, applied_index } =
+            Box::pin(recovery.store(&self.door, &caller.arriving_now())).await?;
+        let output = RecoverSecretOutput { arn, name, version_id, backup, backup_at, policy_restored };
         Ok(Answer { output, applied_index, age: None })
     }
 
@@ -113,25 +108,19 @@ impl Service {
         caller: &Caller,
         mut input: RecoverSecretInput,
         record: &mut OpenRecord<'_>,
-    ) -> Result<(Restoring, BackupName, Timestamp), ApiError> {
+    ) -> Result<(Recovery, String, Timestamp), ApiError> {
         let search = self.admit(caller, &mut input, record).await?;
         let found = tokio::time::timeout(SEARCH_TIME, Box::pin(self.search(&search))).await;
-        let found = found.map_err(|_| refused("The place of the backups is too slow.".to_owned()))??;
+        let (backup, seen) = found.map_err(|_| refused("The place of the backups is too slow.".to_owned()))??;
 
         // The search may have taken the time of the request, and rights may have ended meanwhile.
         let caller = caller.arriving_now();
         let _turn = self.door.enter(&caller)?;
         record.work = Work::until(deadline(&caller));
         let view = self.door.view_past_barrier(&caller, record).await?;
-        authorize(&view, Action::ReadBackup, &OfCluster, &mut record.decision)?;
-        if input.new_name.is_some() {
-            // The caller may read the copy, whatever protects the secret.
-            may_read(&search.target, &view)?;
-        }
-        let value = saved_value(&found.secret, &found.current, &view)?;
-        let now = view.secret(&search.target).ok().filter(|_| input.new_name.is_none());
-        let restoring = restoring(&found.secret, value, now.map(|now| &now.arn), input);
-        Ok((restoring, found.backup, found.at))
+        let (backup, at) = (backup.to_string(), seen.at);
+        let recovery = plan(search.request, (&backup, seen), &view, &mut record.decision)?;
+        Ok((recovery, backup, at))
     }
 
     /// Lets a caller in that may read backups.
@@ -145,16 +134,16 @@ impl Service {
         record.must_be_recordable()?;
         let view = self.door.view_past_barrier(caller, record).await?;
         input.show(record);
-        let target = shape::secret_target(input.secret_id.take(), &view.namespace)?;
-        authorize(&view, Action::ReadBackup, &OfCluster, &mut record.decision)?;
+        let request = parse(input, &view.namespace)?;
+        may_read_backups(&request, &view, &mut record.decision)?;
         let at = input.at_ms.and_then(|at| u64::try_from(at).ok()).map(Timestamp::from_millis);
         let at = at.ok_or_else(|| ApiError::validation("at_ms: it is the time whose value is wanted"))?;
         let schedule = view.state().backup_schedule().ok_or_else(|| refused(NO_SCHEDULE.to_owned()))?;
-        Ok(Search { target, namespace: view.namespace.clone(), at, terms: schedule.terms.clone() })
+        Ok(Search { request, namespace: view.namespace.clone(), at, terms: schedule.terms.clone() })
     }
 
     /// Finds the secret in the last backup before the time.
-    async fn search(&self, search: &Search) -> Result<Found, ApiError> {
+    async fn search(&self, search: &Search) -> Result<(BackupName, Seen), ApiError> {
         let failed = |error: PlaceError| refused(format!("The backup cannot be read: {}.", error.with_causes()));
         let turn = self.door.backup_searches.clone().try_acquire_owned();
         let turn = turn.map_err(|_| ApiError::new(ErrorCode::ServiceUnavailable, BUSY))?;
@@ -167,7 +156,7 @@ impl Service {
 
         let (barrier, caller_waits) = (self.door.shared_barrier(), Arc::new(()));
         let (waits, namespace, id) =
-            (Arc::downgrade(&caller_waits), search.namespace.clone(), search.target.id.clone());
+            (Arc::downgrade(&caller_waits), search.namespace.clone(), search.request.secret.id.clone());
         let found = tasks::blocking(move || {
             let _turn = turn;
             find_named(file, &barrier, &namespace, &id, &waits)
@@ -175,12 +164,7 @@ impl Service {
         let found = found.await;
         drop(caller_waits);
         match found.map_err(|_| ErrorCode::InternalService)? {
-            Ok((at, Some(secret), Some(current))) => Ok(Found { backup, at, secret, current }),
-            Ok((_, Some(_), None)) => Err(refused(format!("The secret had no value in {backup}."))),
-            Ok((_, None, _)) => {
-                let why = format!("Secrets Manager can't find the specified secret in {backup}.");
-                Err(ApiError::new(ErrorCode::ResourceNotFound, why))
-            }
+            Ok(seen) => Ok((backup, seen)),
             Err(BackupError::Proof(_)) => {
                 let why = format!("The cluster has retired the barrier term of {backup}.");
                 Err(refused(format!("{why} `conclave restore FILE --as-new-cluster` opens it.")))
@@ -192,6 +176,14 @@ impl Service {
 
 const NO_SCHEDULE: &str = "There is no schedule of backups, so the cluster knows no place to look at.";
 const BUSY: &str = "This node searches another backup.";
+
+fn parse(input: &mut RecoverSecretInput, namespace: &Namespace) -> Result<RecoverRequest, ApiError> {
+    let secret = shape::secret_target(input.secret_id.take(), namespace)?;
+    let new_name = input.new_name.as_deref().map(SecretName::parse).transpose();
+    let new_name = new_name.map_err(|error| ApiError::validation(format!("new_name: {error}")))?;
+    let token = input.client_request_token.take().filter(|token| !token.is_empty());
+    Ok(RecoverRequest { secret, new_name, token: token.unwrap_or_else(|| KeyId(new_uuid()).to_string()) })
+}
 
 fn refused(why: String) -> ApiError {
     ApiError::new(ErrorCode::InvalidRequest, why)
@@ -216,67 +208,34 @@ fn is_named(secret: &Secret, id: &SecretId) -> bool {
     }
 }
 
-/// Time of a backup, with the secret that is wanted and its current version, as far as they are there.
-pub(crate) type Seen = (Timestamp, Option<Arc<Secret>>, Option<Arc<Version>>);
-
-/// Looks for a secret until it has come, or its caller waits no more.
+/// Looks for a secret until its policy has been passed, or its caller waits no more.
 pub(crate) fn find(
     backup: BackupReader<impl Read>,
     barrier: &Arc<Barrier>,
     is_wanted: impl Fn(&Secret) -> bool,
     waits: &Weak<()>,
 ) -> Result<Seen, BackupError> {
-    let at = backup.header().at;
-    let (mut found, mut current) = (None::<Arc<Secret>>, None);
+    let mut seen = Seen { at: backup.header().at, secret: None, current: None, policy: None };
+    // Records come in the order of their kinds: all secrets, then all versions, and later all policies.
     backup.visit(barrier, |key, record| {
-        if waits.strong_count() == 0 {
+        let last_kind = if seen.secret.is_some() { RecordKind::ResourcePolicy } else { RecordKind::Secret };
+        if waits.strong_count() == 0 || key.kind > last_kind {
             return ControlFlow::Break(());
         }
+        let owner = seen.secret.as_ref().filter(|secret| secret.uid.0 == key.id);
         match record {
-            Record::Secret(record) if found.is_none() && is_wanted(&record.secret) => found = Some(record.secret),
-            Record::Version(version) => {
-                // All secrets come before all versions, and both in the order of the secrets.
-                let Some(secret) = found.as_ref().filter(|secret| key.id <= secret.uid.0) else {
-                    return ControlFlow::Break(());
-                };
-                if key.id == secret.uid.0 && secret.holder(&StagingLabel::Current) == Some(&version.id) {
-                    current = Some(version);
-                    return ControlFlow::Break(());
-                }
+            Record::Secret(record) if seen.secret.is_none() && is_wanted(&record.secret) => {
+                seen.secret = Some(record.secret);
             }
+            Record::Version(version)
+                if owner.is_some_and(|secret| secret.holder(&StagingLabel::Current) == Some(&version.id)) =>
+            {
+                seen.current = Some(version);
+            }
+            Record::ResourcePolicy(policy) if owner.is_some() => seen.policy.clone_from(&policy.document),
             _ => {}
         }
         ControlFlow::Continue(())
     })?;
-    Ok((at, found, current))
-}
-
-/// The write of a value to the secret of that ARN, or to one that is made like the secret in the backup.
-fn restoring(saved: &Secret, value: SecretValue, to: Option<&SecretArn>, input: RecoverSecretInput) -> Restoring {
-    let (secret_string, secret_binary) = match value {
-        SecretValue::String(text) => (Some(text), None),
-        SecretValue::Binary(bytes) => (None, Some(bytes)),
-    };
-    let token = input.client_request_token.filter(|token| !token.is_empty());
-    let client_request_token = Some(token.unwrap_or_else(|| KeyId(new_uuid()).to_string()));
-    if let Some(arn) = to {
-        return Restoring::Version(PutSecretValueInput {
-            secret_id: Some(arn.as_str().to_owned()),
-            client_request_token,
-            secret_string,
-            secret_binary,
-            ..PutSecretValueInput::default()
-        });
-    }
-    let tag = |tag: &types::Tag| TagInput { key: Some(tag.key.to_string()), value: Some(tag.value.to_string()) };
-    Restoring::Secret(CreateSecretInput {
-        name: Some(input.new_name.unwrap_or_else(|| saved.name.as_str().to_owned())),
-        client_request_token,
-        description: saved.description.as_deref().map(str::to_owned),
-        kms_key_id: saved.kms_key_id.as_ref().map(|key| key.shown().to_owned()),
-        secret_string,
-        secret_binary,
-        tags: saved.tags.as_ref().map(|tags| tags.iter().map(tag).collect()),
-        ..CreateSecretInput::default()
-    })
+    Ok(seen)
 }

@@ -12,11 +12,13 @@ use super::ForEverybody;
 use super::history::OfSecret;
 use crate::api::console::{ExplainOwnAccessInput, ListAllowedPrincipalsInput};
 use crate::authorize::{
-    Action, Authorized, CurrentValue, Object, SecretObject, Terms, also_allowed, terms, terms_of_stranger,
+    Action, Authorized, CurrentValue, Object, SecretObject, Terms, also_allowed, may_use_key, no_policy, terms,
+    terms_of_stranger,
 };
 use crate::cluster::no_resource;
 use crate::declare::use_case;
 use crate::door::{Read, View};
+use crate::secrets::key_uses;
 use crate::shape::{Constraints, malformed, secret_target};
 
 const OWN_ACTIONS: usize = 50;
@@ -86,7 +88,7 @@ impl Read for ListAllowedPrincipals {
             [(root.clone(), root.arn(), "root", "root".to_owned())].into_iter().chain(users).chain(roles).collect();
         let mut allowed = Vec::new();
         for (principal, arn, kind, name) in own {
-            let terms = terms(&view.as_if_by(principal, &view.namespace), question.action, &object);
+            let terms = terms(view, &view.as_if_by(principal, &view.namespace), question.action, &object);
             allowed.extend(terms.map(|terms| Allowed { arn, kind, name, terms }));
             view.work.steps.take(STEPS_PER_PRINCIPAL);
             view.work.pause().await?;
@@ -103,12 +105,6 @@ impl Read for ListAllowedPrincipals {
         }
         Ok(Principals(allowed))
     }
-}
-
-/// A policy that says nothing about secrets.
-fn no_policy() -> Result<Policy, ApiError> {
-    let text = r#"{"Statement":{"Effect":"Deny","Principal":"*","Action":"none:None","Resource":"*"}}"#;
-    Policy::parse(text, Kind::Resource).map_err(|_| ErrorCode::InternalService.into())
 }
 
 /// The principals of AWS's kind that a policy names: as it spells them, with their accounts and ARNs. `*` stands for an
@@ -153,13 +149,26 @@ impl Read for ExplainOwnAccess {
                 Action::GetSecretValue => also_allowed(view, *action, &CurrentValue::Named(&of.secret)),
                 _ => also_allowed(view, *action, of),
             };
+            let decided = decided.and_then(|()| may_use_keys(*action, of, view));
             decided.err().map(|error| (action.name().to_owned(), error.message.into_owned()))
         };
         Ok(Denials(actions.iter().filter_map(denial).collect()))
     }
 }
 
+fn may_use_keys(action: Action, of: &OfSecret, view: &View<'_>) -> Result<(), ApiError> {
+    let uses = view.secret(&of.secret).map(|secret| key_uses(action, secret, view.state())).unwrap_or_default();
+    uses.into_iter().try_for_each(|used| may_use_key(view, used.action, used.key, || used.context))
+}
+
 pub(crate) struct Principals(Vec<Allowed>);
+
+#[cfg(test)]
+impl Principals {
+    pub(crate) fn conditions_of(self, arn: &str) -> Option<Vec<String>> {
+        self.0.into_iter().find(|allowed| allowed.arn == arn).map(|allowed| allowed.terms.conditions)
+    }
+}
 
 struct Allowed {
     arn: String,

@@ -57,7 +57,7 @@ impl Read for ExplainDecision {
             };
         }
         let principal = principal(arn, view).ok_or_else(|| no_such_source(arn))?;
-        explain(&view.as_if_by(principal, &request.namespace), request.action, &object, &request.entries)
+        explain(&own, &view.as_if_by(principal, &request.namespace), request.action, &object, &request.entries)
     }
 }
 

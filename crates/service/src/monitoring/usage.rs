@@ -1,14 +1,15 @@
-//! The report of a month's usage. The first account sees that of all accounts, and every other one its own.
+//! The report of a month's usage. Callers see their own account, and those of the first account may be allowed to see
+//! all accounts.
 
 use ::monitoring::{GroupBy, Line, report};
 use api::answers;
+use policy::Scope;
 use types::{ApiError, ErrorCode, Month, Namespace, limits};
 
 use super::shape::refused;
 use super::use_case;
 use crate::api::monitoring::GetUsageReportInput;
-use crate::authorize::Authorized;
-use crate::cluster::no_resource;
+use crate::authorize::{Action, Authorized, Object, Target, also_allowed};
 use crate::door::{Read, View};
 
 use_case! {
@@ -19,15 +20,38 @@ use_case! {
 pub(crate) struct UsageQuery {
     month: Option<Month>,
     by: GroupBy,
+    scope: Scope,
 }
 
-no_resource!(UsageQuery);
+impl Target for UsageQuery {
+    fn resource(&self) -> Option<&str> {
+        None
+    }
+
+    fn object<'v>(&'v self, _: &'v View<'_>) -> Object<'v> {
+        Object::Any
+    }
+
+    fn scope(&self) -> Option<Scope> {
+        Some(self.scope)
+    }
+}
 
 fn parse(input: GetUsageReportInput, _: &Namespace) -> Result<UsageQuery, ApiError> {
     let month = input.month.map(|text| Month::parse(&text).ok_or_else(|| refused("A month is written like 2026-11.")));
     let by = input.group_by.map_or(Some(GroupBy::Account), |text| GroupBy::parse(&text));
     let by = by.ok_or_else(|| refused("Usage is grouped by account, region, principal or tag:KEY."))?;
-    Ok(UsageQuery { month: month.transpose()?, by })
+    Ok(UsageQuery { month: month.transpose()?, by, scope: Scope::OwnAccount })
+}
+
+/// Returns whether the caller may see other accounts, whose lines name their principals and tags.
+fn sees_all_accounts(query: &UsageQuery, view: &View<'_>) -> Result<bool, ApiError> {
+    let of_all = UsageQuery { month: query.month, by: query.by.clone(), scope: Scope::AllAccounts };
+    match also_allowed(view, Action::DescribeUsage, &of_all) {
+        Ok(()) => Ok(view.state().is_first_account(view.namespace.account)),
+        Err(error) if error.code == ErrorCode::AccessDenied => Ok(false),
+        Err(error) => Err(error),
+    }
 }
 
 impl Read for GetUsageReport {
@@ -43,9 +67,9 @@ impl Read for GetUsageReport {
             return Err(refused(format!("Usage is known for the months from {} to {}.", kept.start(), kept.end())));
         }
         let prices = view.monitor.map(|monitor| monitor.prices.clone()).unwrap_or_default();
+        let only = (!sees_all_accounts(&query, view)?).then_some(account);
         // The report looks at every secret.
         let made = tasks::blocking(move || {
-            let only = (!state.is_first_account(account)).then_some(account);
             let report = report(&state, only, month, &by, &prices, now);
             let lines = report.lines.into_iter().map(Listed).collect();
             let is_estimated = month == Month::of(now);
@@ -63,6 +87,13 @@ pub(crate) struct UsageReport {
     currency: String,
     lines: Vec<Listed>,
     total: String,
+}
+
+#[cfg(test)]
+impl UsageReport {
+    pub(crate) fn groups(&self) -> impl Iterator<Item = &str> {
+        self.lines.iter().map(|line| &*line.0.group)
+    }
 }
 
 struct Listed(Line);

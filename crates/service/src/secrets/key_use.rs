@@ -13,7 +13,7 @@ use types::{ApiError, ErrorCode, KeyId, SecretArn, StagingLabel, VersionId};
 
 use super::default_key::{customer_key, key_of};
 use crate::api::SecretValue;
-use crate::authorize::{Action, Target, authorize, may_use_key};
+use crate::authorize::{Action, Authorized, SavedSecret, Target, authorize, may_use_key};
 use crate::door::View;
 use crate::vault::{SealingKeys, VersionOf, Wrapped, cannot_decrypt};
 
@@ -49,12 +49,13 @@ pub(super) fn open(secret: &Secret, version: &Version, view: &View<'_>) -> Resul
     view.vault.open(view.state(), &wrapped, sealed.kind, &sealed.ciphertext).map(Some)
 }
 
-/// Opens the value of a version that is in a backup, if the caller may use its key.
+/// Opens the value of a version that is in a backup, if the caller may use its key too.
 ///
 /// # Errors
 /// InvalidRequest without a value, AccessDenied, DecryptionFailure.
-pub(crate) fn saved_value(secret: &Secret, version: &Version, view: &View<'_>) -> Result<SecretValue, ApiError> {
+pub(crate) fn saved_value(saved: &Authorized<'_, SavedSecret>, view: &View<'_>) -> Result<SecretValue, ApiError> {
     let no_value = || ApiError::new(ErrorCode::InvalidRequest, "The secret had no value at that time.");
+    let (secret, version) = (saved.secret(), saved.current().ok_or_else(no_value)?);
     let sealed = version.value.as_ref().ok_or_else(no_value)?;
     if view.state().encryption_key(&sealed.key).is_none() {
         return Err(ApiError::new(ErrorCode::DecryptionFailure, KEY_IS_GONE));
@@ -87,6 +88,40 @@ pub(crate) fn may_have_value_used<T: Target>(
             Some(key) => may_use_key(view, Action::Decrypt, key, || context(&secret.arn, VALIDATION)),
             None => Ok(()),
         },
+    }
+}
+
+/// A KMS action that Secrets Manager takes in the name of a caller.
+pub(crate) struct KeyUse<'a> {
+    pub(crate) action: Action,
+    pub(crate) key: &'a EncryptionKey,
+    /// The encryption context.
+    pub(crate) context: BTreeMap<String, String>,
+}
+
+/// The KMS actions that every request for `action` on the current value of a secret needs, for tools that predict
+/// decisions.
+pub(crate) fn key_uses<'a>(action: Action, secret: &Secret, state: &'a State) -> Vec<KeyUse<'a>> {
+    let own = key_of(secret, state);
+    let of = |action, key: &'a Arc<EncryptionKey>, arn: &SecretArn, version: &str| KeyUse {
+        action,
+        key,
+        context: context(arn, version),
+    };
+    let current = secret.holder(&StagingLabel::Current).and_then(|current| secret.version(current));
+    let decrypt = || match current.and_then(|entry| Some((&entry.version, state.used_wrap(secret, &entry.version)?))) {
+        Some((version, wrap)) => {
+            let keys = own.filter(|_| wrap.is_borrowed).into_iter().chain(state.encryption_key(&wrap.by.key));
+            keys.map(|key| of(Action::Decrypt, key, state.sealed_under(secret, version), version.id.as_str())).collect()
+        }
+        None => Vec::from_iter(own.map(|key| of(Action::Decrypt, key, &secret.arn, VALIDATION))),
+    };
+    let encrypt = own.map(|key| of(Action::GenerateDataKey, key, &secret.arn, VALIDATION));
+    match action {
+        Action::GetSecretValue => decrypt(),
+        Action::PutSecretValue => Vec::from_iter(encrypt),
+        Action::RotateSecret => decrypt().into_iter().chain(encrypt).collect(),
+        _ => Vec::new(),
     }
 }
 

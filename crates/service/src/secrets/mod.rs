@@ -31,7 +31,7 @@ pub(crate) use default_key::key_of;
 pub(crate) use delete::DeleteSecret;
 pub(crate) use describe::{DescribeSecret, describe};
 pub(crate) use get::{GetSecretValue, value_of};
-pub(crate) use key_use::{has_same_keys, key_of_current, may_have_value_used, saved_value};
+pub(crate) use key_use::{KeyUse, has_same_keys, key_of_current, key_uses, may_have_value_used, saved_value};
 pub(crate) use list::{ListSecrets, name_bounds};
 pub(crate) use put::{PutSecretValue, plan_value};
 pub(crate) use random_password::{GetRandomPassword, random_password};

@@ -591,7 +591,8 @@ async fn only_the_first_account_administers_the_cluster() {
                     | Action::ExplainOwnAccess
                     | Action::PreviewSchedule
             );
-            let is_let = is_let || is_of_each_account;
+            let is_root = std::ptr::eq(caller, &tenants.world.caller);
+            let is_let = (is_let && (is_root || !action.is_root_only())) || is_of_each_account;
             assert_eq!(authorize(&view, *action, &request, &mut None).is_ok(), is_let, "{action:?}");
         }
     }

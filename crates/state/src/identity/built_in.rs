@@ -1,14 +1,20 @@
 //! Managed policies that are always there. The first ones have the names and the meaning of AWS's.
 //!
 //! What an account pays for, or how it is organised, has no service here, so `AdministratorAccess` is all there is.
+//!
+//! The documents are generated from the tiers of [`Action`], and only `AdministratorAccess` has a wildcard action.
+//!
+//! Their text may differ between the releases in one cluster. That is safe because the state stores only a policy's
+//! name, and `apply` only asks whether a policy has conditions on the tags of secrets or keys. None may ever have one.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::{Arc, LazyLock};
 
-use policy::{Kind, Policy};
+use policy::{Action, Kind, Policy, Scope, Tier};
 
 macro_rules! built_in {
-    ($($variant:ident, $description:literal, $text:literal;)+) => {
+    ($($variant:ident, $description:literal, $statements:expr;)+) => {
         /// A managed policy that is always there.
         #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub enum BuiltInPolicy {
@@ -34,9 +40,8 @@ macro_rules! built_in {
                 match self { $(Self::$variant => $description,)+ }
             }
 
-            /// The document.
-            pub const fn text(self) -> &'static str {
-                match self { $(Self::$variant => $text,)+ }
+            fn statements(self) -> Vec<Statement> {
+                match self { $(Self::$variant => $statements,)+ }
             }
         }
     };
@@ -45,153 +50,111 @@ macro_rules! built_in {
 built_in! {
     AdministratorAccess,
     "Provides full access to all that there is.",
-    r#"{
-    "Version": "2012-10-17",
-    "Statement": [
-        {"Effect": "Allow", "Action": "*", "Resource": "*"}
-    ]
-}"#;
+    vec![Statement::allow(["*"])];
+
     ConclaveAuditor,
-    "Provides read access to the metadata of secrets, keys, identities and the cluster, and to no value.",
-    r#"{
-    "Version": "2012-10-17",
-    "Statement": [
-        {
-            "Sid": "Metadata",
-            "Effect": "Allow",
-            "Action": [
-                "conclave:Describe*",
-                "conclave:DigestCluster",
-                "conclave:VerifyProviders",
-                "cloudtrail:Describe*",
-                "cloudtrail:Get*",
-                "cloudtrail:List*",
-                "cloudtrail:LookupEvents",
-                "cloudwatch:Describe*",
-                "cloudwatch:Get*",
-                "cloudwatch:List*",
-                "iam:Get*",
-                "iam:List*",
-                "iam:Simulate*",
-                "kms:Describe*",
-                "kms:GetKeyPolicy",
-                "kms:GetKeyRotationStatus",
-                "kms:List*",
-                "logs:Describe*",
-                "logs:FilterLogEvents",
-                "secretsmanager:DescribeSecret",
-                "secretsmanager:GetResourcePolicy",
-                "secretsmanager:ListResourcePolicies",
-                "secretsmanager:ListSecretVersionIds",
-                "secretsmanager:ListSecrets",
-                "secretsmanager:ValidateResourcePolicy"
-            ],
-            "Resource": "*"
-        },
-        {
-            "Sid": "NoValues",
-            "Effect": "Deny",
-            "Action": [
-                "secretsmanager:GetSecretValue",
-                "secretsmanager:BatchGetSecretValue",
-                "kms:Decrypt"
-            ],
-            "Resource": "*"
-        }
-    ]
-}"#;
+    "Provides read access to the metadata of secrets, keys, identities and the cluster, and to the audit trail and \
+     usage of all accounts, but to no secret value.",
+    {
+        let services = ["cloudtrail", "cloudwatch", "conclave", "iam", "kms", "logs", "secretsmanager"];
+        let named = [Action::DescribeEvents, Action::DescribeUsage, Action::DigestCluster, Action::VerifyProviders];
+        let mut statements = up_to(Tier::Reader, &services, &named.map(Action::name));
+        let values = [Action::BatchGetSecretValue, Action::Decrypt, Action::GetSecretValue];
+        let no_values = Statement::allow(values.map(Action::name));
+        statements.push(Statement { sid: Some("NoValues"), effect: "Deny", ..no_values });
+        statements
+    };
+
     ConclaveOperator,
-    "Provides full access to the cluster itself, and none to secrets, keys or identities.",
-    r#"{
-    "Version": "2012-10-17",
-    "Statement": [
-        {"Effect": "Allow", "Action": "conclave:*", "Resource": "*"}
-    ]
-}"#;
+    "Provides access to operate the cluster, and none to secrets, keys, identities or the audit records of accounts.",
+    up_to(Tier::Operator, &["conclave"], &[]);
+
     IAMFullAccess,
     "Provides full access to IAM.",
-    r#"{
-    "Version": "2012-10-17",
-    "Statement": [
-        {"Effect": "Allow", "Action": "iam:*", "Resource": "*"}
-    ]
-}"#;
+    up_to(Tier::Root, &["iam"], &[]);
+
     IAMReadOnlyAccess,
     "Provides read only access to IAM.",
-    r#"{
-    "Version": "2012-10-17",
-    "Statement": [
-        {
-            "Effect": "Allow",
-            "Action": ["iam:GenerateCredentialReport", "iam:Get*", "iam:List*", "iam:Simulate*"],
-            "Resource": "*"
-        }
-    ]
-}"#;
+    up_to(Tier::Reader, &["iam"], &["iam:GenerateCredentialReport"]);
+
     IAMUserChangePassword,
     "Provides a user with the right to change its own password.",
-    r#"{
-    "Version": "2012-10-17",
-    "Statement": [
-        {
-            "Effect": "Allow",
-            "Action": "iam:ChangePassword",
-            "Resource": ["arn:aws:iam::*:user/${aws:username}"]
+    vec![
+        Statement {
+            resource: "arn:aws:iam::*:user/${aws:username}",
+            ..Statement::allow([Action::ChangePassword.name()])
         },
-        {"Effect": "Allow", "Action": "iam:GetAccountPasswordPolicy", "Resource": "*"}
-    ]
-}"#;
+        Statement::allow(["iam:GetAccountPasswordPolicy"]),
+    ];
+
     ReadOnlyAccess,
     "Provides read access to secrets with their values, keys, identities and the cluster.",
-    r#"{
-    "Version": "2012-10-17",
-    "Statement": [
-        {
-            "Effect": "Allow",
-            "Action": [
-                "conclave:Describe*",
-                "cloudtrail:Describe*",
-                "cloudtrail:Get*",
-                "cloudtrail:List*",
-                "cloudtrail:LookupEvents",
-                "iam:Get*",
-                "iam:List*",
-                "iam:Simulate*",
-                "kms:Describe*",
-                "kms:Get*",
-                "kms:List*",
-                "secretsmanager:BatchGetSecretValue",
-                "secretsmanager:DescribeSecret",
-                "secretsmanager:GetResourcePolicy",
-                "secretsmanager:GetSecretValue",
-                "secretsmanager:List*",
-                "sts:GetAccessKeyInfo",
-                "sts:GetCallerIdentity"
-            ],
-            "Resource": "*"
-        }
-    ]
-}"#;
+    up_to(
+        Tier::Reader,
+        &["cloudtrail", "conclave", "iam", "kms", "secretsmanager", "sts"],
+        &[Action::BatchGetSecretValue, Action::GetSecretValue].map(Action::name),
+    );
+
     SecretsManagerReadWrite,
     "Provides read and write access to secrets, and to what their keys are chosen by.",
-    r#"{
-    "Version": "2012-10-17",
-    "Statement": [
-        {
-            "Sid": "BasePermissions",
-            "Effect": "Allow",
-            "Action": [
-                "secretsmanager:*",
-                "kms:DescribeKey",
-                "kms:ListAliases",
-                "kms:ListKeys",
-                "lambda:ListFunctions"
-            ],
-            "Resource": "*"
-        }
-    ]
-}"#;
+    up_to(
+        Tier::Root,
+        &["secretsmanager"],
+        &[Action::DescribeKey.name(), Action::ListAliases.name(), Action::ListKeys.name(), "lambda:ListFunctions"],
+    );
 }
+
+/// A statement of a built-in policy.
+struct Statement {
+    sid: Option<&'static str>,
+    effect: &'static str,
+    actions: BTreeSet<&'static str>,
+    resource: &'static str,
+    scope: Option<Scope>,
+}
+
+impl Statement {
+    fn allow(actions: impl IntoIterator<Item = &'static str>) -> Self {
+        Self { sid: None, effect: "Allow", actions: actions.into_iter().collect(), resource: "*", scope: None }
+    }
+
+    /// The JSON text, with one action per line so that a diff shows each grant.
+    fn text(&self) -> String {
+        let actions: Vec<_> = self.actions.iter().map(|action| format!("                \"{action}\"")).collect();
+        let mut fields = Vec::from_iter(self.sid.map(|sid| format!(r#""Sid": "{sid}""#)));
+        fields.extend([
+            format!(r#""Effect": "{}""#, self.effect),
+            format!("\"Action\": [\n{}\n            ]", actions.join(",\n")),
+            format!(r#""Resource": "{}""#, self.resource),
+        ]);
+        if let Some(scope) = self.scope {
+            fields.push(format!(r#""Condition": {{"StringEquals": {{"{}": "{}"}}}}"#, Scope::KEY, scope.name()));
+        }
+        format!("        {{\n            {}\n        }}", fields.join(",\n            "))
+    }
+}
+
+/// Allows the actions and scopes of `services` up to a tier, and the `named` actions.
+fn up_to(tier: Tier, services: &[&str], named: &[&'static str]) -> Vec<Statement> {
+    let all = Action::ALL.iter().copied().chain(Action::absent());
+    let allowed = all.filter(|action| services.contains(&action.service()) && action.tier() <= tier);
+    let whole = Statement::allow(allowed.map(Action::name).chain(named.iter().copied()));
+    let scopes = Scope::ALL.iter().filter(|scope| services.contains(&scope.action().service()) && scope.tier() <= tier);
+    let scoped: Vec<_> = scopes
+        .filter(|scope| !whole.actions.contains(scope.action().name()))
+        .map(|scope| Statement { scope: Some(*scope), ..Statement::allow([scope.action().name()]) })
+        .collect();
+    [whole].into_iter().chain(scoped).collect()
+}
+
+/// The documents, in their order.
+static TEXTS: LazyLock<Vec<String>> = LazyLock::new(|| {
+    let text = |policy: &BuiltInPolicy| {
+        let statements: Vec<_> = policy.statements().iter().map(Statement::text).collect();
+        format!("{{\n    \"Version\": \"2012-10-17\",\n    \"Statement\": [\n{}\n    ]\n}}", statements.join(",\n"))
+    };
+    BuiltInPolicy::ALL.iter().map(text).collect()
+});
 
 /// The parsed documents, in their order.
 static POLICIES: LazyLock<Vec<Arc<Policy>>> = LazyLock::new(|| {
@@ -215,6 +178,11 @@ impl BuiltInPolicy {
         "ANPA".chars().chain(letters).collect()
     }
 
+    /// The document.
+    pub fn text(self) -> &'static str {
+        &TEXTS[self as usize]
+    }
+
     /// The parsed policy.
     ///
     /// # Panics
@@ -232,8 +200,6 @@ impl fmt::Debug for BuiltInPolicy {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
     use policy::{Context, Layers, Named, Subject, evaluate};
     use types::UniqueId;
 

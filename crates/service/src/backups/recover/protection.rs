@@ -1,0 +1,78 @@
+//! The tags, KMS key and resource policy that a recovered value must be stored under.
+
+use std::sync::Arc;
+
+use serde_json::Value;
+use state::{Document, Secret, State};
+use types::{ApiError, ErrorCode, SecretArn, SecretName};
+
+use super::retarget::{Move, retarget};
+
+/// Everything attached to a secret that decides who can read it.
+pub(super) struct Protection {
+    /// The secret whose tags and key apply.
+    pub(super) of: Arc<Secret>,
+    /// The policy with today's names of its principals. Deleted ones appear as IDs, so namesakes inherit nothing.
+    policy: Option<Arc<str>>,
+}
+
+impl Protection {
+    /// The protection of a saved secret. If the secret still exists, today's protection counts instead, so that a copy
+    /// does not undo a revocation.
+    pub(super) fn of(saved: &Arc<Secret>, policy: Option<&Document>, state: &State) -> Self {
+        match state.secret_by_arn(&saved.arn) {
+            Some(live) => Self { of: live.clone(), policy: state.shown_resource_policy(live) },
+            None => {
+                Self { of: saved.clone(), policy: policy.map(|policy| state.shown(saved.namespace.account, policy)) }
+            }
+        }
+    }
+
+    pub(super) const fn has_policy(&self) -> bool {
+        self.policy.is_some()
+    }
+
+    /// The policy for the secret with this ARN and name.
+    pub(super) fn policy_for(&self, arn: &SecretArn, name: &SecretName) -> Result<Option<String>, ApiError> {
+        let arns = Move { from: self.of.arn.as_str(), to: arn.as_str(), renames: *name != self.of.name };
+        self.policy.as_deref().map(|text| retarget(text, arns)).transpose()
+    }
+
+    /// Rejects a secret that is protected in any other way. An additional tag or statement can grant access just as a
+    /// missing one can.
+    pub(super) fn must_cover(&self, secret: &Secret, state: &State) -> Result<(), ApiError> {
+        self.must_match_tags_and_key(secret, state)?;
+        let json = |text: Option<&str>| text.map(|text| serde_json::from_str::<Value>(text).ok());
+        let (wanted, stored) = (self.policy_for(&secret.arn, &secret.name)?, state.shown_resource_policy(secret));
+        if json(wanted.as_deref()) == json(stored.as_deref()) {
+            Ok(())
+        } else {
+            Err(differs(secret, "resource policy"))
+        }
+    }
+
+    pub(super) fn must_match_tags_and_key(&self, secret: &Secret, state: &State) -> Result<(), ApiError> {
+        let (wanted, tags) = (self.of.tags.as_deref().unwrap_or_default(), secret.tags.as_deref().unwrap_or_default());
+        if wanted.len() != tags.len() || !wanted.iter().all(|tag| tags.contains(tag)) {
+            return Err(differs(secret, "tags"));
+        }
+        let key = |secret: &Secret| secret.kms_key_id.as_ref().map(|key| key.arn.clone());
+        if key(secret) != key(&self.of) {
+            return Err(differs(secret, "KMS key"));
+        }
+        // A replica has a key of its own.
+        if secret.kms_key_id.is_some() && !state.replication(secret).is_empty() {
+            return Err(differs(secret, "replicas"));
+        }
+        Ok(())
+    }
+}
+
+fn differs(secret: &Secret, part: &str) -> ApiError {
+    let message = format!(
+        "{} is not the secret in the backup, and differs from it in its {part}. The value was not recovered, because \
+         other principals might be able to read it there. Recover it under another name, or delete this secret first.",
+        secret.name.as_str()
+    );
+    ApiError::new(ErrorCode::InvalidRequest, message)
+}
