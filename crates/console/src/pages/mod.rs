@@ -9,6 +9,7 @@ mod audit;
 mod cluster;
 mod grant;
 mod keys;
+mod lint;
 mod managed;
 mod me;
 mod people;

@@ -13,6 +13,7 @@ use askama::Template;
 use axum::response::Response;
 use difference::Part;
 use http::StatusCode;
+use service::{PolicyKind, policy_warnings};
 use types::{ApiError, ErrorCode, Plaintext, SecretName};
 
 use super::{keys, rotation};
@@ -105,7 +106,9 @@ pub(super) async fn act(visit: &Visit<'_>) -> Result<Response, ApiError> {
     {
         return lacking(&error, "rotation", "rotation");
     }
-    Ok(go(&url, "stored"))
+    // The Access tab shows the warnings.
+    let has_warnings = !policy_warnings(form.get("policy"), PolicyKind::Resource).is_empty();
+    Ok(go(&if has_warnings { format!("{url}&tab=access") } else { url }, "stored"))
 }
 
 /// Refuses a policy that PutResourcePolicy would refuse, if the visitor may have it checked.

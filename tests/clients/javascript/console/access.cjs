@@ -102,6 +102,17 @@ async function policyEditors(page) {
   await page.textbox("Type “delete” to confirm").fill("delete");
   await page.send("Delete");
   await page.sees("Deleted.");
+
+  // Every editor shows the findings of `policy lint`, and a user's page shows the boundary.
+  for (const [url, button, statement, change] of editors.filter(([url]) => !url.includes("kind=policy"))) {
+    python(`text = '${text("typo", { ...statement, Action: [statement.Action, "sts:AssumeRol"] })}'; ${change}`);
+    await page.goto(url);
+    if (url.includes("kind=user")) await page.getByText("Inline policy p", { exact: true }).click();
+    await page.send(button);
+    await page.sees("There is no action sts:AssumeRol.");
+  }
+  await page.goto("/person?kind=user&name=u0");
+  await page.sees("Permissions boundary:");
 }
 
 /** The code of an MFA device, so many steps of 30 s from now. */
