@@ -176,6 +176,7 @@ async fn certificates_and_authorities_are_renewed_without_a_failed_request() {
     for role in ["node", "server"] {
         run(&cluster, &["authority", "rotate", role]).success().unwrap();
     }
+    cluster.reload_ca();
     for _ in 0..count("CONCLAVE_TEST_AUTHORITY_KILLS", KILLS) {
         let leader = cluster.leader(None).await.unwrap();
         cluster.kill_9(&[leader]).unwrap();

@@ -10,8 +10,8 @@ use std::time::{Duration, SystemTime};
 
 use rcgen::string::Ia5String;
 use rcgen::{
-    BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose,
-    SanType, SerialNumber,
+    BasicConstraints, CertificateParams, CidrSubnet, DnType, ExtendedKeyUsagePurpose, GeneralSubtree, IsCa, Issuer,
+    KeyPair, KeyUsagePurpose, NameConstraints, SanType, SerialNumber,
 };
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, DnsName};
@@ -176,6 +176,17 @@ pub fn must_be_authority(pem: &str) -> Result<(), PkiError> {
     let der = CertificateDer::from_pem_slice(pem.as_bytes()).map_err(|_| PkiError::Certificate)?;
     let (_, certificate) = X509Certificate::from_der(&der).map_err(|_| PkiError::Certificate)?;
     if certificate.is_ca() { Ok(()) } else { Err(PkiError::NotAnAuthority) }
+}
+
+/// Returns whether the path length of the first certificate in `pem` allows an intermediate CA below it.
+///
+/// # Errors
+/// [`PkiError::Certificate`] if it cannot be read.
+pub fn may_sign_authorities(pem: &str) -> Result<bool, PkiError> {
+    let der = CertificateDer::from_pem_slice(pem.as_bytes()).map_err(|_| PkiError::Certificate)?;
+    let (_, certificate) = X509Certificate::from_der(&der).map_err(|_| PkiError::Certificate)?;
+    let constraints = certificate.basic_constraints().map_err(|_| PkiError::Certificate)?;
+    Ok(constraints.is_none_or(|constraints| constraints.value.path_len_constraint != Some(0)))
 }
 
 /// Returns whether the first certificate in `pem` may stand behind clients. That of an authority for servers alone may
@@ -345,14 +356,38 @@ impl CertificateAuthority {
     /// # Errors
     /// [`PkiError::NoVoucher`] when the other may sign no authority.
     pub fn vouched_by(self, other: &Self, now: SystemTime) -> Result<Self, PkiError> {
-        let (_, parsed) = X509Certificate::from_der(&other.certificate).map_err(|_| PkiError::Certificate)?;
-        let constraints = parsed.basic_constraints().map_err(|_| PkiError::Certificate)?;
-        if constraints.is_some_and(|constraints| constraints.value.path_len_constraint == Some(0)) {
+        if !may_sign_authorities(&other.certificate_pem)? {
             return Err(PkiError::NoVoucher);
         }
         let voucher = other.certify_for(vec![ExtendedKeyUsagePurpose::ServerAuth], &self, now)?;
         let (certificate_pem, vouchers) = (self.certificate_pem + &voucher, self.vouchers + &voucher);
         Ok(Self { certificate_pem, vouchers, ..self })
+    }
+
+    /// Reissues this authority's self-signed certificate, with the same key, name and validity, so that it verifies
+    /// client certificates only. Returns PEM.
+    ///
+    /// A cross-signature cannot be withdrawn, but verifiers that trust the new certificate reject every server chain
+    /// through one. OpenSSL and Go enforce the path length of a trust anchor; rustls enforces only its name constraints.
+    ///
+    /// # Errors
+    /// [`PkiError::CommonName`] if the subject is not that of an authority from [`Self::create`].
+    pub fn restricted_to_clients(&self) -> Result<String, PkiError> {
+        let (_, parsed) = X509Certificate::from_der(&self.certificate).map_err(|_| PkiError::Certificate)?;
+        let common_name = parsed.subject().iter_common_name().next().and_then(|name| name.as_str().ok());
+        let common_name = common_name.filter(|_| parsed.subject().iter().count() == 1).ok_or(PkiError::CommonName)?;
+        let valid = validity(&self.certificate).ok_or(PkiError::Certificate)?;
+        let mut params = params(common_name, *valid.start(), Duration::ZERO)?;
+        (params.not_before, params.not_after) = ((*valid.start()).into(), (*valid.end()).into());
+        params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+        params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
+        // Client certificates have only a URI, which these constraints leave alone.
+        let permitted_subtrees = vec![
+            GeneralSubtree::DnsName("invalid".to_owned()),
+            GeneralSubtree::IpAddress(CidrSubnet::from_v4_prefix([0; 4], 32)),
+        ];
+        params.name_constraints = Some(NameConstraints { permitted_subtrees, excluded_subtrees: Vec::new() });
+        Ok(params.self_signed(&*self.key).map_err(PkiError::Issue)?.pem())
     }
 
     fn certify_for(

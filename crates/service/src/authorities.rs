@@ -342,7 +342,9 @@ fn signs_for(state: &State, role: AuthorityRole, certificate: &str) -> bool {
 fn must_leave_an_authority(state: &State, certificate: &str) -> Result<(), ApiError> {
     for node in state.node_certificates() {
         let trusted = state.client_authorities(node.client_authorities.iter().cloned());
-        if trusted.iter().all(|known| **known == *certificate) {
+        // Nodes match removed CAs by key, because a CA can have several certificates.
+        let removed = state.removed_client_authorities().iter().map(|removed| &**removed).chain([certificate]);
+        if trusted.iter().all(|known| removed.clone().any(|removed| pki::have_one_key(known, removed))) {
             let id = node.node;
             let message = format!("Node {id} would trust no authority of clients any more. Add the next one first.");
             return Err(ApiError::new(ErrorCode::InvalidRequest, message));

@@ -105,6 +105,11 @@ impl State {
         trusted
     }
 
+    /// The client CA certificates that were removed, in PEM.
+    pub fn removed_client_authorities(&self) -> &[Arc<str>] {
+        self.client_authorities.as_ref().map_or(&[], |changed| &changed.refused)
+    }
+
     /// The members that have no certificate of the present authority of a role. One whose client port has a certificate
     /// of another authority needs none of the cluster's.
     pub fn lacks_certificate_of(&self, role: AuthorityRole) -> impl Iterator<Item = NodeId> {

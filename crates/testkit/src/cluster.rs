@@ -419,6 +419,11 @@ impl Cluster {
         Ok(ClusterClient::new(self.channel(id)?))
     }
 
+    /// Closes the cached channels, so that later calls use the current content of the CA file.
+    pub fn reload_ca(&self) {
+        self.channels.lock().unwrap_or_else(PoisonError::into_inner).clear();
+    }
+
     /// The channel to one node that this cluster keeps for itself.
     fn kept_channel(&self, id: u64) -> Result<Channel> {
         let mut channels = self.channels.lock().unwrap_or_else(PoisonError::into_inner);

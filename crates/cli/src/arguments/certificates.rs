@@ -14,7 +14,8 @@ pub(crate) enum AuthorityCommand {
     Import(AuthorityArgs),
     /// Puts a new authority in the place of the present one. The nodes get new certificates at once, without a restart.
     Rotate {
-        /// Ends the trust in the authority before the present one. For `node` that comes by itself.
+        /// Stop trusting the previous CA (automatic for `node`). For `server`, this rewrites client-ca.pem, which you
+        /// must then distribute to clients.
         #[arg(long)]
         drop: bool,
         #[command(flatten)]

@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::Context;
 use client::{AuthorityStatus, Client, ClusterCertificates, EndingClient, NodeCertificate};
-use net::pki::CertificateAuthority;
+use net::pki::{self, CertificateAuthority};
 use serde_json::{Value, json};
 use state::AuthorityRole;
 use zeroize::Zeroizing;
@@ -80,10 +80,39 @@ async fn drop_former(args: AuthorityArgs, output: Output) -> anyhow::Result<()> 
     let (client, role) = (connect(&connection)?, authority.role());
     let former = status_of(&client, role).await?.and_then(|status| status.former);
     client.drop_authority(role.name()).await?;
-    if let (Some(former), Ok(directory)) = (former, Authorities::find(dir, connection.ca.as_deref())) {
+    let directory = Authorities::find(dir, connection.ca.as_deref()).ok();
+    if let (Some(former), Some(directory)) = (former, &directory) {
         directory.forget(&former)?;
     }
-    tell(&status_of(&client, role).await?.context("the cluster has no such authority")?, output)
+    let status = status_of(&client, role).await?.context("the cluster has no such authority")?;
+    if role == AuthorityRole::Node || status.number == 1 {
+        return tell(&status, output);
+    }
+    // Such a certificate may be signed by the client CA itself, and would no longer verify.
+    let is_external = |certificate: &NodeCertificate| certificate.kind == "server" && certificate.renews_ms.is_none();
+    let bundle = match directory {
+        None => Err("Run the command again with --dir, the operator directory"),
+        Some(_) if client.certificates().await?.certificates.iter().any(is_external) => {
+            Err("A node uses a server certificate that the cluster did not issue, so the file was not changed. Give \
+                 clients server-ca.pem or your own CA instead")
+        }
+        Some(directory) => Ok(directory
+            .trust_only(&status.certificate)
+            .context("the old server CA was dropped, but client-ca.pem still trusts it")?),
+    };
+    let mut json = authority_json(&status);
+    json["ca_bundle"] = json!(bundle.as_ref().ok());
+    output.print(&json, |out| {
+        writeln!(out, "the cluster has server authority {}", status.number)?;
+        match &bundle {
+            Ok(path) => writeln!(
+                out,
+                "next: distribute {} to all clients. Older copies still trust the dropped CA's key",
+                path.display()
+            ),
+            Err(advice) => writeln!(out, "warning: client-ca.pem may still trust the dropped CA's key. {advice}"),
+        }
+    })
 }
 
 async fn give(client: &Client, role: AuthorityRole, authority: &CertificateAuthority) -> anyhow::Result<()> {
@@ -110,7 +139,12 @@ pub(super) async fn client_ca(command: ClientCaCommand, output: Output) -> anyho
         ClientCaCommand::Add(args) => (args, true),
         ClientCaCommand::Remove(args) => (args, false),
     };
-    connect(&connection)?.set_client_authority(&read_text(&certificate)?, trusted).await?;
+    let text = read_text(&certificate)?;
+    // `client-ca.pem` may also list the server CA. The cluster rejects anything but one CA certificate.
+    let mut client_cas = pki::certificates(&text).unwrap_or_default();
+    client_cas.retain(|authority| pki::may_sign_clients(authority));
+    let pem = if let [only] = &client_cas[..] { only } else { &text };
+    connect(&connection)?.set_client_authority(pem, trusted).await?;
     output.print(&json!({ "trusted": trusted }), |out| match trusted {
         true => writeln!(out, "all nodes take clients of {}", certificate.display()),
         false => writeln!(out, "no node takes clients of {} any more", certificate.display()),

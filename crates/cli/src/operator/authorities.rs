@@ -117,6 +117,23 @@ impl Authorities {
         files::replace(&self.0.client_ca(), Access::Public, left.concat().as_bytes())
     }
 
+    /// Rewrites `client-ca.pem` so that it trusts `server_ca` directly, and none of the server CAs that the client CA
+    /// has cross-signed. Later server CAs are not cross-signed. Returns the path of the file.
+    ///
+    /// # Errors
+    /// A file that cannot be read or written.
+    pub(crate) fn trust_only(&self, server_ca: &str) -> anyhow::Result<PathBuf> {
+        let path = self.0.client_ca();
+        let mut bundle = pki::certificates(&read_text(&path)?)?;
+        if pki::may_sign_authorities(&bundle[0])? {
+            bundle[0] = authority(&path, &self.0.client_ca_key())?.restricted_to_clients()?;
+            bundle.retain(|known| !pki::have_one_key(known, server_ca));
+            bundle.push(pki::certificates(server_ca)?.swap_remove(0));
+            files::replace(&path, Access::Public, bundle.concat().as_bytes())?;
+        }
+        Ok(path)
+    }
+
     /// The files of the certificate and of the key.
     fn files(&self, role: AuthorityRole) -> [PathBuf; 2] {
         match role {

@@ -56,8 +56,13 @@ impl Clients {
         let own = state.authority(AuthorityRole::Server).map(|own| certificates(&own.certificate));
         // One that the authority of clients vouches for has the voucher behind its own certificate.
         let is_known = own.is_some_and(|own| own.is_ok_and(|own| own.len() > 1));
-        self.authority.as_ref().filter(|_| !is_known)
+        self.authority.as_ref().filter(|_| !is_known && !has_rotated_server_ca(state))
     }
+}
+
+/// Returns whether the server CA was rotated. Clients may then trust only that CA for servers, and not the client CA.
+pub(super) fn has_rotated_server_ca(state: &State) -> bool {
+    state.authority(AuthorityRole::Server).is_some_and(|own| own.number > 1)
 }
 
 /// The file with the authorities of clients in the directory of a keyfile.

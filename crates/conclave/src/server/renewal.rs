@@ -125,7 +125,7 @@ impl Keeper {
     fn trust_clients(&mut self) -> anyhow::Result<()> {
         let of_file = self.files.client_ca().clone();
         let trusted = match self.state() {
-            Some(state) => of_clients(&state, state.client_authorities(of_file)),
+            Some(state) => without_removed(&state, of_clients(&state, state.client_authorities(of_file))),
             None => of_file,
         };
         self.files.trust_clients_of(trusted)
@@ -280,6 +280,13 @@ fn of_clients(state: &State, mut authorities: Authorities) -> Authorities {
     let own = [AuthorityRole::Node, AuthorityRole::Server].map(|role| trusted_authorities(state, role)).concat();
     let own = pki::certificates(&own).unwrap_or_default();
     authorities.retain(|authority| !own.iter().any(|own| pki::have_one_key(own, authority)));
+    authorities
+}
+
+/// Leaves out the client CAs that were removed. They are matched by key, because a CA can have several certificates.
+fn without_removed(state: &State, mut authorities: Authorities) -> Authorities {
+    let removed = state.removed_client_authorities();
+    authorities.retain(|authority| !removed.iter().any(|removed| pki::have_one_key(removed, authority)));
     authorities
 }
 
