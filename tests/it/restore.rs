@@ -124,7 +124,7 @@ async fn a_cluster_comes_back_and_what_has_ended_stays_ended() {
     refuses_what_does_not_open(&node, &first, place.path());
     killed_restores_leave_no_node(&node, &first);
     let told = node.restore(&first, &node.keyfile()).run().unwrap().success().unwrap();
-    assert!(told.contains("they stay ended") && told.contains("To shut that door: --deactivate-access-keys"), "{told}");
+    assert!(told.contains("they stay ended") && told.contains("To revoke all: --revoke-credentials"), "{told}");
     node.start();
 
     assert_eq!(get(&node, NAME), "one");

@@ -284,6 +284,8 @@ struct More<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     certificate: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    source_access_key_id: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     count: Option<u64>,
 }
 
@@ -309,6 +311,7 @@ impl<'a> More<'a> {
             sequence: located.place.sequence,
             decision: decision.as_ref().map(Decision::of),
             certificate: actor.certificate.as_deref(),
+            source_access_key_id: actor.source_access_key.as_deref(),
             count: Some(*count).filter(|count| *count > 1),
         }
     }

@@ -98,6 +98,7 @@ fn actor_from(actor: pb::Actor) -> Result<Actor, Malformed> {
         arn: actor.arn,
         name: actor.name,
         access_key: actor.access_key,
+        source_access_key: actor.source_access_key,
         certificate: actor.certificate,
         session: actor.session.map(session_from).transpose()?,
     })

@@ -112,6 +112,7 @@ impl Fields<'_> {
         if let Some(session) = &actor.session {
             self.message(8, |fields| fields.session(session));
         }
+        self.optional_text(9, actor.source_access_key.as_deref());
     }
 
     fn session(&mut self, session: &Session) {

@@ -31,6 +31,7 @@ pub(crate) fn read(time: u64) -> Record {
             arn: Some("arn:aws:iam::000000000042:user/ann".to_owned()),
             name: Some("ann".to_owned()),
             access_key: Some("AKIAEXAMPLE".to_owned()),
+            source_access_key: None,
             certificate: None,
             session: None,
         },

@@ -143,7 +143,7 @@ fn each_attribute<'a>(message: &'a [u8], take: &mut impl FnMut(Kind, &'a [u8])) 
         }
         7 => each_field(value, &mut |number, value| match number {
             5 => take(Kind::Username, value),
-            6 => take(Kind::AccessKeyId, value),
+            6 | 9 => take(Kind::AccessKeyId, value),
             _ => {}
         }),
         16 => each_field(value, &mut |number, value| match number {
@@ -186,6 +186,7 @@ mod tests {
         let mut builder = Builder::new([7; KEY_BYTES]);
         let mut other = read(1);
         other.actor.name = Some("bob".to_owned());
+        other.actor.source_access_key = Some("AKIASOURCE".to_owned());
         other.action = "kms:Decrypt".to_owned();
         for (block, records) in [vec![read(1), read(2)], vec![other], vec![full()]].into_iter().enumerate() {
             let messages: Vec<_> = records.iter().map(encoded).collect();
@@ -205,6 +206,7 @@ mod tests {
             (vec![Attribute::EventName(text("Decrypt"))], 0b010),
             (vec![Attribute::EventSource(text("secretsmanager.amazonaws.com"))], 0b101),
             (vec![Attribute::AccessKeyId(text("AKIAEXAMPLE"))], 0b111),
+            (vec![Attribute::AccessKeyId(text("AKIASOURCE"))], 0b010),
             (vec![Attribute::ResourceName(text("prod/db")), Attribute::EventName(text("Decrypt"))], 0b010),
             (vec![Attribute::ResourceType(text("AWS::SecretsManager::Secret"))], 0b111),
         ] {

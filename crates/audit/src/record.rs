@@ -81,6 +81,8 @@ pub struct Actor {
     pub name: Option<String>,
     /// Id of the access key.
     pub access_key: Option<String>,
+    /// ID of the access key that the caller's console session was derived from.
+    pub source_access_key: Option<String>,
     /// SHA-256 of the client certificate, or its URI where the certificate itself is not known, of calls over gRPC.
     pub certificate: Option<String>,
     /// Session that the caller's credentials belong to.
@@ -226,6 +228,7 @@ impl Actor {
             arn: None,
             name: None,
             access_key: None,
+            source_access_key: None,
             certificate: None,
             session: None,
         }

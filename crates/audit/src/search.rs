@@ -21,7 +21,7 @@ pub enum Attribute {
     ResourceName(String),
     /// Service, `secretsmanager.amazonaws.com`.
     EventSource(String),
-    /// Id of the access key.
+    /// ID of the access key that signed the request, or that the console session was derived from.
     AccessKeyId(String),
     /// Code of the error that the request ended with; `None` for any error.
     ErrorCode(Option<String>),
@@ -110,7 +110,9 @@ impl Attribute {
                 record.resources.iter().any(|resource| resource.arn == *name || resource.name.as_ref() == Some(name))
             }
             Self::EventSource(source) => record.source() == *source,
-            Self::AccessKeyId(id) => record.actor.access_key.as_ref() == Some(id),
+            Self::AccessKeyId(id) => {
+                [&record.actor.access_key, &record.actor.source_access_key].into_iter().flatten().any(|key| key == id)
+            }
             Self::ErrorCode(code) => {
                 record.failure.as_ref().is_some_and(|failure| code.as_ref().is_none_or(|code| failure.code == *code))
             }

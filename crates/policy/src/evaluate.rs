@@ -17,6 +17,11 @@ use crate::subject::{Subject, SubjectKind};
 /// one place, and its behaviour was seen to be yes in another; this is the stricter reading.
 const SESSION_POLICIES_ALWAYS_LIMIT: bool = true;
 
+/// Actions that exchange a credential for another one with the same permissions. They are allowed unless a policy
+/// denies them.
+const NEED_NO_ALLOW: [(&str, &str); 3] =
+    [("sts", "getsessiontoken"), ("signin", "consolelogin"), ("signin", "createconsolelink")];
+
 /// Decides whether `subject` may do `action` on `resource`.
 ///
 /// `action` is `service:Name`; a text of another form is never allowed. `resource` is an ARN, or `None` for actions
@@ -119,7 +124,7 @@ pub(crate) fn conclude<'a>(request: &Request<'_>, layers: &Layers<'a>, verdicts:
     if let Some((layer, cause)) = verdicts.denied() {
         return Decision { effect: Outcome::ExplicitDeny, layer, cause: Some(cause) };
     }
-    if request.action.is("sts", "getsessiontoken") {
+    if NEED_NO_ALLOW.iter().any(|(service, name)| request.action.is(service, name)) {
         return allowed(Layer::Unconditional, None);
     }
     if !layers.guardrails.is_empty() && verdicts.guardrails.allowed.is_none() {

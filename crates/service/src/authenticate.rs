@@ -188,12 +188,7 @@ impl Proved {
         if session.has_ended(now) {
             return Err(ErrorCode::ExpiredToken.into());
         }
-        if session.was_signed_out(state) {
-            return Err(ErrorCode::UnrecognizedClient.into());
-        }
-        // A session ends with the binding of its certificate, and another binding of that name does not bring it back.
-        let is_bound = |uri: &Arc<str>| binding(uri, state).is_some_and(|known| known.changed_at <= session.begun_on);
-        if !session.certificate.as_ref().is_none_or(is_bound) {
+        if session.is_revoked(state) {
             return Err(ErrorCode::UnrecognizedClient.into());
         }
         let principal = session.principal(state).filter(|principal| state.is_somebody(principal));

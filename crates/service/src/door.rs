@@ -601,7 +601,9 @@ impl<R: Replicated> Door<R> {
         let account = proved.principal.account().or_else(|| published.state.cluster().map(|cluster| cluster.account));
         let account = account.ok_or(ErrorCode::ServiceUnavailable)?;
         let namespace = Namespace { account, region: caller.region.clone() };
-        Ok(self.view_of(caller, proved, namespace, now, published, record.work.clone()))
+        let view = self.view_of(caller, proved, namespace, now, published, record.work.clone());
+        crate::console::must_be_admitted(&view)?;
+        Ok(view)
     }
 
     /// The cluster's own view of a state. No principal is authenticated or authorized for it.

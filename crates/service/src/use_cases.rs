@@ -749,7 +749,7 @@ use_cases! {
         read GetUsageReport;
         read GetLoginProfile;
         write DeleteLoginProfile;
-        read CreateConsoleLink;
+        write CreateConsoleLink;
         read DescribeSecretHistory;
         read ExplainOwnAccess;
         read PreviewSchedule;

@@ -12,11 +12,13 @@ use types::AccountId;
 
 use crate::account::AccountState;
 use crate::builder::{StateBuilder, UnexpectedRecord};
-use crate::identity::AccessKey;
+use crate::credential::Parent;
+use crate::identity::{AccessKey, MfaDevice};
 use crate::keys::EncryptionKey;
 use crate::record::{Counters, Record, RecordKey, RecordKind};
 use crate::resource_policy::ResourcePolicy;
 use crate::secret::{Secret, SecretUid};
+use crate::sign_in::LoginProfile;
 use crate::state::State;
 use crate::table::{Each, Rows, Stored, Table};
 
@@ -33,6 +35,12 @@ pub struct Ended {
     pub access_keys: usize,
     /// Certificate names that are bound to nobody any more.
     pub bindings: usize,
+    /// Passwords that were changed or deleted.
+    pub passwords: usize,
+    /// MFA devices that were deactivated.
+    pub mfa_devices: usize,
+    /// Identity providers that were deleted.
+    pub identity_providers: usize,
     /// Encryption keys that were destroyed.
     pub encryption_keys: usize,
 }
@@ -44,12 +52,20 @@ impl State {
         let is_closed = |id: &&AccountId| earlier.is_open(**id) && !self.is_open(**id);
         let is_active = |key: &AccessKey| now.access_keys.get(&key.id).is_some_and(|now| now.active);
         let lets_nobody_in = |key: &&Arc<AccessKey>| key.active && !is_active(key);
+        let is_replaced =
+            |profile: &&Arc<LoginProfile>| !self.is_unrevoked(&Parent::Password(profile.user), profile.changed_at);
+        let is_deactivated = |device: &&Arc<MfaDevice>| {
+            device.enabled.is_some() && self.mfa_device(&device.serial).and_then(|now| now.enabled) != device.enabled
+        };
         Ended {
             accounts: earlier.accounts.keys().filter(is_closed).count(),
             users: gone(&now.users, &then.users),
             roles: gone(&now.roles, &then.roles),
             access_keys: then.access_keys.values().filter(lets_nobody_in).count(),
             bindings: gone(&now.bindings, &then.bindings),
+            passwords: earlier.sign_ins.profiles.values().filter(is_replaced).count(),
+            mfa_devices: then.mfa_devices.values().filter(is_deactivated).count(),
+            identity_providers: gone(&now.oidc_providers, &then.oidc_providers),
             encryption_keys: gone(&self.keys.by_id, &earlier.keys.by_id),
         }
     }
@@ -74,17 +90,6 @@ impl State {
     /// Number of the access keys that are in force.
     pub fn active_access_keys(&self) -> usize {
         self.identities.access_keys.values().filter(|key| key.active).count()
-    }
-
-    /// Takes all access keys out of force, and says how many were in it.
-    pub fn deactivate_access_keys(&mut self) -> usize {
-        let changed_at = self.proposals.forgotten_through();
-        let active: Vec<_> = self.identities.access_keys.values().filter(|key| key.active).cloned().collect();
-        for key in &active {
-            let inactive = AccessKey { active: false, changed_at, ..key.as_ref().clone() };
-            self.identities.access_keys.put(inactive);
-        }
-        active.len()
     }
 
     /// Has data keys wrapped anew that the earlier state had under older material of their keys.

@@ -214,12 +214,12 @@ impl State {
             }
             // Outcomes may have forms that the lower level lacks.
             self.proposals.forget_all();
+            self.downgrade_credentials(to);
         }
         if to == Level::FIRST {
             self.forget_certificates();
             self.forget_monitoring();
             self.forget_the_past();
-            self.sign_ins.ended = crate::table::Table::default();
         }
         self.take_level(to, held);
         // Every level knows this outcome, so that it may be remembered at all of them.

@@ -68,6 +68,7 @@ mod certificate;
 mod change;
 mod command;
 mod copy;
+mod credential;
 mod date_order;
 mod ended;
 mod facts;
@@ -120,11 +121,13 @@ pub use command::{
     Access, Bootstrap, Command, CreateSecret, DeleteMode, DeleteSecret, Envelope, Proposal, Purge, PutSecretValue,
     RestoreSecret, TagResource, Touch, UntagResource, UpdateSecret, UpdateSecretVersionStage,
 };
+pub use credential::{CredentialKind, Parent, Revocation};
 pub use date_order::{DateOrder, DateOrdering, DatedPlace, SecretDate};
 pub use ended::Ended;
 pub use forget::Forget;
 pub use founding::{FormerMember, Found, Founding, Lineage, Resume};
 pub use history::{BeginHistory, GoneSecret, History};
+pub use identity::RevokedCredential;
 pub use identity::{
     AccessKey, Binding, BuiltInPolicy, CertificateName, ChangeIdentity, Cluster, Document, Group, HeldPolicy, Holder,
     IdentityApplied, IdentityChange, IdentityRefusal, InlinePolicy, KeyUse, KeysUsed, LastUse, ManagedPolicy,

@@ -15,6 +15,13 @@ use crate::table::{Stored, Table};
 const TOO_MANY_ENDS: &str = "This principal or its account has used too many links and sign-outs in the last day. Sign in \
                              with a password or a key; `conclave iam revoke-sessions` ends all sessions of a user.";
 
+/// The session ID of the entry that identifies the sign-out list. Real session IDs start with `ASIA`.
+const LIST_MARKER_ID: &str = "SIGNOUTLIST";
+/// The account whose limit that entry counts against. The account does not have to exist.
+const LIST_MARKER_ACCOUNT: u64 = 999_999_999_999;
+/// The end of the year 9999, so that the entry never expires.
+const LIST_MARKER_UNTIL: Timestamp = Timestamp::from_millis(253_402_300_799_000);
+
 /// The password of a user.
 #[derive(Clone, PartialEq, Eq)]
 pub struct LoginProfile {
@@ -99,6 +106,23 @@ pub struct EndSession {
     pub holder: Option<UniqueId>,
 }
 
+impl EndSession {
+    /// The command that creates the sign-out list. It conflicts if the list exists. See [`State::sign_out_list`].
+    pub fn create_list() -> Self {
+        Self {
+            account: AccountId::from_number(LIST_MARKER_ACCOUNT).expect("twelve digits are an account ID"),
+            id: list_marker_id(),
+            until: LIST_MARKER_UNTIL,
+            not_after: Timestamp::ZERO,
+            holder: None,
+        }
+    }
+}
+
+fn list_marker_id() -> AccessKeyId {
+    AccessKeyId::parse(LIST_MARKER_ID).expect("letters are a key ID")
+}
+
 /// The records of signing in.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct SignIns {
@@ -115,6 +139,19 @@ impl State {
     /// Returns whether a session of the console, or a link to it, is over. Below level 2 all are.
     pub fn has_ended_session(&self, id: &AccessKeyId) -> bool {
         self.level() == Level::FIRST || self.sign_ins.ended.contains_key(id)
+    }
+
+    /// Identifies the list of signed-out sessions and used links; `None` until [`EndSession::create_list`] is applied.
+    ///
+    /// A downgrade to level 1 drops the list. Tickets name the list that they were issued under, so none is accepted
+    /// once its sign-out could have been forgotten. The identifier is the record number of a marker entry, which is
+    /// never reused. To release 0.2.0 the marker is an ordinary entry, so this needs no level of its own.
+    pub fn sign_out_list(&self) -> Option<u64> {
+        self.sign_ins.ended.get(&list_marker_id()).map(|marker| marker.uid)
+    }
+
+    pub(crate) fn drop_sign_out_list(&mut self) {
+        self.sign_ins.ended = Table::default();
     }
 
     pub(crate) fn put_login_profile(&mut self, index: u64, command: PutLoginProfile) -> Outcome {

@@ -55,8 +55,13 @@ impl<'a> Restored<'a> {
 
     /// Starts the node, again if it runs, and waits until it serves root.
     pub(crate) fn start(&mut self) {
+        self.start_with(&[]);
+    }
+
+    /// Like [`Self::start`], with settings from environment variables.
+    pub(crate) fn start_with(&mut self, settings: &[(&str, &str)]) {
         self.running = None;
-        self.running = Some(Running::start(&self.server(&[]), self.place.path()));
+        self.running = Some(Running::start(&self.server(&[]).envs(settings.iter().copied()), self.place.path()));
         until("the restored node to serve", PATIENCE, || {
             Ok((self.conclave(["secret", "list"]).run()?.code == Some(0)).then_some(()))
         })
@@ -88,7 +93,7 @@ impl<'a> Restored<'a> {
     }
 
     /// `host:port` of the client port.
-    fn address(&self) -> String {
+    pub(crate) fn address(&self) -> String {
         format!("127.0.0.1:{}", self.client_port)
     }
 

@@ -19,6 +19,7 @@ fn actor(kind: ActorKind) -> Actor {
         arn: Some("ARN".to_owned()),
         name: Some("anna".to_owned()),
         access_key: Some("AKIAEXAMPLE".to_owned()),
+        source_access_key: None,
         certificate: None,
         session: None,
     }

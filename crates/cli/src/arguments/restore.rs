@@ -65,11 +65,16 @@ pub struct RestoreArgs {
     /// beside the keyfile].
     #[arg(long, value_name = "FILE")]
     pub client_ca: Option<PathBuf>,
-    /// Takes all access keys out of force: some may have been deleted after the last backup.
-    #[arg(long)]
-    pub deactivate_access_keys: bool,
+    /// Revoke all credentials, because some may have been revoked after the last backup. Deactivates access keys and
+    /// MFA devices, and removes passwords, certificate bindings and the client IDs of identity providers. Each account
+    /// keeps one root certificate.
+    #[arg(long, visible_alias = "deactivate-access-keys")]
+    pub revoke_credentials: bool,
+    /// The root certificate that its account keeps; repeat for other accounts [default: the oldest binding].
+    #[arg(long = "keep-root-certificate", value_name = "URI", requires = "revoke_credentials")]
+    pub kept_root_certificates: Vec<String>,
     /// Takes everything as it was in that backup, also credentials, policies and keys that have ended since.
-    #[arg(long, conflicts_with = "deactivate_access_keys")]
+    #[arg(long, conflicts_with = "revoke_credentials")]
     pub revive: bool,
     /// Makes another cluster with the same secrets. Its access keys are inactive, and nothing is rotated, replicated or
     /// backed up: it touches nothing that the first cluster works with.

@@ -17,7 +17,7 @@ use net::pki::{CertificateAuthority, Issued};
 use state::{Authority, AuthorityRole, Found, Level, Lineage, State};
 use types::{ClusterId, NodeId};
 
-use super::clients::Clients;
+use super::clients::{Clients, has_rotated_server_ca};
 use super::opened::States;
 use crate::server::SystemClock;
 
@@ -79,10 +79,7 @@ impl Beginning {
             former: remains.former(),
             keyring: Some((keyring.encode().into(), chain.into())),
         };
-        let mut state = state.found(found).context("the backup is of a cluster that was never started")?;
-        if args.deactivate_access_keys {
-            state.deactivate_access_keys();
-        }
+        let state = state.found(found).context("the backup is of a cluster that was never started")?;
         let (keyfile, token, barrier) = (args.keyfile.clone(), args.token()?, Arc::new(barrier));
         Ok(Self { cluster, keyring, barrier, state, remains, clients, keyfile, token, has_new_authority })
     }
@@ -179,7 +176,7 @@ impl Beginning {
         let (issued, server) = self.certificates(id, &args.hosts)?;
         // The file is also for clients on this machine, as on every node.
         let mut client_ca = self.clients.trusted.clone();
-        if self.has_new_authority {
+        if self.has_new_authority || has_rotated_server_ca(&self.state) {
             client_ca += &trusted_authorities(&self.state, AuthorityRole::Server);
         }
         let files = RestoredFiles {

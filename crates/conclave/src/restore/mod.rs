@@ -3,6 +3,7 @@
 //! ```text
 //! sources       the backup that was asked for, and newer ones
 //! opened        their states. What has ended since the first one stays ended (`state/src/ended.rs`)
+//! revoked       `--revoke-credentials` (`state/src/credential.rs`)
 //! summary       what comes back and what does not
 //! clients       the authorities whose clients the node takes
 //! old_members   nothing is restored beside a cluster that serves
@@ -14,6 +15,7 @@ mod first_node;
 mod old_members;
 mod opened;
 mod rehearsal;
+mod revoked;
 mod sources;
 mod summary;
 #[cfg(test)]
@@ -31,6 +33,7 @@ use state::State;
 use self::clients::Clients;
 use self::first_node::{Beginning, Made};
 use self::opened::States;
+use self::revoked::Revoked;
 use self::sources::Sources;
 use self::summary::Summary;
 use crate::server::SystemClock;
@@ -50,8 +53,11 @@ async fn restore(args: &RestoreArgs, output: Output) -> anyhow::Result<()> {
     let now = SystemClock.now();
     let sources = sources::choose(args).await?;
     let states = opened::open(&sources, args).await?;
-    let state = one_of(&states)?;
-    let summary = Summary::of(&states, &state, args.revive, args.deactivate_access_keys || args.as_new_cluster, now);
+    let mut state = one_of(&states)?;
+    let mut summary = Summary::of(&states, &state, args.revive, now);
+    if args.revoke_credentials {
+        summary.revoked = Some(Revoked::apply(&mut state, &args.kept_root_certificates)?);
+    }
     if args.rehearse {
         return rehearsal::run(args, &states, &state, output).await;
     }

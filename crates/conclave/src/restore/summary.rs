@@ -9,6 +9,10 @@ use state::{Ended, State};
 use types::Timestamp;
 
 use super::opened::States;
+use super::revoked::Revoked;
+
+/// The security-relevant sections of `conclave.toml`. A backup holds no node configuration.
+const NOT_RESTORED: [&str; 6] = ["oidc", "rotation", "audit", "notify", "console", "limits"];
 
 /// Effects that a restore would have.
 pub(super) struct Summary {
@@ -25,14 +29,15 @@ pub(super) struct Summary {
     rotations: usize,
     deletions: usize,
     revives: bool,
-    keys_are_shut: bool,
+    /// Present with `--revoke-credentials`.
+    pub(super) revoked: Option<Revoked>,
     passed_over: Vec<String>,
     now: Timestamp,
 }
 
 impl Summary {
     /// Compares the states, of which `state` is made.
-    pub(super) fn of(states: &States, state: &State, revives: bool, keys_are_shut: bool, now: Timestamp) -> Self {
+    pub(super) fn of(states: &States, state: &State, revives: bool, now: Timestamp) -> Self {
         let (header, chosen) = (&states.chosen.header, &states.chosen.state);
         let due = state.due(now).count() + state.keys_due(now).count() + state.accounts_due(now).count();
         Self {
@@ -48,7 +53,7 @@ impl Summary {
             rotations: state.rotations().jobs().filter(|job| job.is_under_way()).count(),
             deletions: due,
             revives,
-            keys_are_shut,
+            revoked: None,
             passed_over: states.passed_over.clone(),
             now,
         }
@@ -57,7 +62,8 @@ impl Summary {
     pub(super) fn json(&self) -> Value {
         let text = |at: Timestamp| moment(at).map(|at| at.to_string());
         let ended = self.ended.map(|(_, ended)| {
-            let list = list(ended).into_iter().map(|(what, count)| (what.replace(' ', "_"), count.into()));
+            let list =
+                list(ended).into_iter().map(|(what, count)| (what.to_lowercase().replace(' ', "_"), count.into()));
             Value::Object(list.collect())
         });
         json!({
@@ -73,6 +79,8 @@ impl Summary {
             "held_rotations": self.rotations,
             "held_deletions": self.deletions,
             "passed_over": self.passed_over,
+            "revoked": self.revoked.as_ref().map(Revoked::json),
+            "settings_not_restored": NOT_RESTORED,
         })
     }
 
@@ -99,19 +107,26 @@ impl Summary {
             }
         }
         let known = self.time(self.ended.map_or(self.at, |(newest, _)| newest));
-        match (self.revives, self.keys_are_shut) {
+        match (self.revives, &self.revoked) {
             (true, _) => writeln!(out, "revived       all credentials, policies and keys of that time")?,
-            (false, true) => writeln!(out, "not known     what ended after {known}. All access keys are inactive")?,
-            (false, false) => {
-                writeln!(out, "not known     what ended after {known}. To shut that door: --deactivate-access-keys")?
+            (false, Some(revoked)) => {
+                writeln!(out, "not known     policy changes after {known}")?;
+                revoked.write(out)?;
             }
+            (false, None) => writeln!(
+                out,
+                "not known     credentials revoked after {known} will work again. To revoke all: --revoke-credentials"
+            )?,
         }
         for why in &self.passed_over {
             writeln!(out, "passed over   {why}")?;
         }
         let (rotations, deletions) = (counted(self.rotations, "rotation"), counted(self.deletions, "deletion"));
         let is = if self.deletions == 1 { "is" } else { "are" };
-        writeln!(out, "held          {rotations} under way, {deletions} that {is} due")
+        writeln!(out, "held          {rotations} under way, {deletions} that {is} due")?;
+        let sections = NOT_RESTORED.map(|section| format!("[{section}]")).join(", ");
+        writeln!(out, "not restored  node settings: copy {sections} into conclave.toml")?;
+        writeln!(out, "              until then, egress allow lists, audit sinks and alarm delivery are off")
     }
 
     /// A time of today without its date.
@@ -127,19 +142,32 @@ fn moment(at: Timestamp) -> Option<Moment> {
 
 /// The kinds of things that have ended, with their numbers.
 fn list(ended: Ended) -> Vec<(&'static str, usize)> {
-    let Ended { accounts, users, roles, access_keys, bindings, encryption_keys } = ended;
+    let Ended {
+        accounts,
+        users,
+        roles,
+        access_keys,
+        bindings,
+        passwords,
+        mfa_devices,
+        identity_providers,
+        encryption_keys,
+    } = ended;
     let all = [
         ("access key", access_keys),
         ("user", users),
         ("role", roles),
         ("certificate binding", bindings),
+        ("password", passwords),
+        ("MFA device", mfa_devices),
+        ("identity provider", identity_providers),
         ("encryption key", encryption_keys),
         ("account", accounts),
     ];
     all.into_iter().filter(|(_, count)| *count > 0).collect()
 }
 
-fn counted(count: usize, what: &str) -> String {
+pub(super) fn counted(count: usize, what: &str) -> String {
     if count == 1 { format!("1 {what}") } else { format!("{count} {what}s") }
 }
 
@@ -166,7 +194,7 @@ mod tests {
             rotations: 2,
             deletions: 7,
             revives: false,
-            keys_are_shut: false,
+            revoked: None,
             passed_over: Vec::new(),
             now: time(9, 0, 0),
         };
@@ -179,13 +207,15 @@ mod tests {
 cluster 7f0c1c9e, epoch 1, index 48211907; opens, digest right; 1000000 secrets, 3 accounts, 212 access keys
 lost          what was written after 02:00:07Z
 ended since   4 access keys, 1 user, 2 certificate bindings: known from the piece of 08:10:02Z, and they stay ended
-not known     what ended after 08:10:02Z. To shut that door: --deactivate-access-keys
+not known     credentials revoked after 08:10:02Z will work again. To revoke all: --revoke-credentials
 held          2 rotations under way, 7 deletions that are due
+not restored  node settings: copy [oidc], [rotation], [audit], [notify], [console], [limits] into conclave.toml
+              until then, egress allow lists, audit sinks and alarm delivery are off
 ";
         assert_eq!(told(&summary), expected);
         summary.ended = None;
         summary.now = Timestamp::from_millis(summary.now.as_millis() + 86_400_000);
-        assert!(told(&summary).contains("not known     what ended after 2026-12-24T02:00:07Z."));
+        assert!(told(&summary).contains("not known     credentials revoked after 2026-12-24T02:00:07Z will"));
         assert_eq!(summary.json()["lost_after"], "2026-12-24T02:00:07Z");
     }
 }

@@ -6,20 +6,20 @@ use std::time::Duration;
 
 use api::{Value, answers};
 use consensus::Published;
-use state::{Command, EndSession, Refusal, State};
+use state::{Applied, Command, EndSession, Parent, Refusal, State};
 use types::{AccessKeyId, AccountId, ApiError, ErrorCode, Namespace, Plaintext, Principal, Timestamp, UserName};
 
-use super::ForEverybody;
+use super::{ConsoleAccess, ForEverybody};
 use crate::api::console::CreateConsoleLinkInput;
 use crate::authenticate::Proved;
 use crate::authorize::{Action, Authorized, authorize};
 use crate::caller::{Caller, Credential, SignatureCheck};
 use crate::declare::use_case;
-use crate::door::{Door, Plan, Read, View, deadline};
+use crate::door::{Door, Plan, View, Write, deadline};
 use crate::record::OpenRecord;
 use crate::replicated::Replicated;
 use crate::service::Service;
-use crate::sessions::{Claims, ConsoleTerms, Holder, Person, Purpose, Session, mfa};
+use crate::sessions::{Claims, ConsoleTerms, Holder, Origin, Person, Purpose, Session, mfa};
 use crate::shape::identity::MfaCode;
 
 /// Time for which a link is good.
@@ -192,22 +192,20 @@ impl<R: Replicated> Door<R> {
     ) -> Result<Plaintext, ApiError> {
         let _turn = self.enter(caller)?;
         record.must_be_recordable()?;
-        let published =
-            self.replicated.read_barrier(deadline(caller)).await.map_err(|_| ErrorCode::ServiceUnavailable)?;
-        let account = published.state.cluster().ok_or(ErrorCode::ServiceUnavailable)?.account;
-        let own = self.own_view(caller, published.clone(), Namespace { account, region: caller.region.clone() });
-        must_be_final(own.state())?;
+        let published = self.state_for_sign_in(caller).await?;
+        let own = self.own_view_at_home(caller, published.clone())?;
         let by_password = matches!(way, SignIn::Password { .. });
         let mut person = None;
-        let mut claims = match way {
+        let (mut claims, origin) = match way {
             SignIn::Link(token) => self.by_link(&own, &token, record).await?,
             SignIn::AccessKey { code, .. } => self.by_key(&own, published, &code, record).await?,
             SignIn::Role { .. } => {
                 let before = self.authenticator.authenticate(cookie, own.state(), own.now)?.session;
                 let before = before.ok_or(ErrorCode::UnrecognizedClient)?;
-                let claims = self.by_key(&own, published, &Plaintext::new(Vec::new()), record).await?;
+                let origin = before.origin.clone().ok_or(ErrorCode::UnrecognizedClient)?;
+                let (claims, _) = self.by_key(&own, published, &Plaintext::new(Vec::new()), record).await?;
                 person = before.console.and_then(|terms| terms.person);
-                Claims { ends: claims.ends.min(before.ends), ..claims }
+                (Claims { ends: claims.ends.min(before.ends), ..claims }, origin)
             }
             SignIn::Password { account, user, password, code, new_password } => {
                 let claim = self.throttle.enter_claim(caller, &(&account, &user))?;
@@ -220,13 +218,47 @@ impl<R: Replicated> Door<R> {
             }
         };
         claims.ends = claims.ends.min(own.now.plus(times.whole));
+        claims.secret = origin.encode(own.state())?;
         let person = person.or_else(|| Person::of(&claims, by_password));
-        claims.ticket(
-            self.barrier(),
-            own.state(),
-            Purpose::Cookie,
-            ConsoleTerms { idle_ends: own.now.plus(times.idle), person },
-        )
+        let terms = ConsoleTerms { idle_ends: own.now.plus(times.idle), person };
+        let cookie = claims.ticket(self.barrier(), own.state(), Purpose::Cookie, terms)?;
+        self.admit(&own, &cookie, record)?;
+        Ok(cookie)
+    }
+
+    /// The current state, with a sign-out list that new tickets can name.
+    async fn state_for_sign_in(&self, caller: &Caller) -> Result<Arc<Published>, ApiError> {
+        let unavailable = |_| ApiError::from(ErrorCode::ServiceUnavailable);
+        let published = self.replicated.read_barrier(deadline(caller)).await.map_err(unavailable)?;
+        let own = self.own_view_at_home(caller, published.clone())?;
+        must_be_final(own.state())?;
+        if own.state().sign_out_list().is_some() {
+            return Ok(published);
+        }
+        // A conflict means that another request has created the list.
+        let _outcome = self.propose(&own, Command::EndSession(EndSession::create_list())).await?;
+        self.replicated.read_barrier(deadline(caller)).await.map_err(unavailable)
+    }
+
+    /// The cluster's own view in the first account.
+    fn own_view_at_home<'a>(&'a self, caller: &'a Caller, published: Arc<Published>) -> Result<View<'a>, ApiError> {
+        let account = published.state.cluster().ok_or(ErrorCode::ServiceUnavailable)?.account;
+        Ok(self.own_view(caller, published, Namespace { account, region: caller.region.clone() }))
+    }
+
+    /// Authorizes the sign-in as a request of the new session, so that conditions see its MFA state, and records the
+    /// session's ID.
+    fn admit(&self, own: &View<'_>, cookie: &Plaintext, record: &mut OpenRecord<'_>) -> Result<(), ApiError> {
+        let session = Session::of_ticket(self.barrier(), own.state(), Purpose::Cookie, cookie);
+        let session = Arc::new(session.ok_or(ErrorCode::InternalService)?);
+        let Proved { principal, .. } = Proved::in_session(session.clone(), own.state(), own.now)?;
+        let namespace = Namespace { account: session.account, region: own.namespace.region.clone() };
+        let mut view = own.as_if_by(principal, &namespace);
+        view.session = Some(session.clone());
+        authorize(&view, Action::ConsoleLogin, &ConsoleAccess, &mut record.decision)?;
+        record.answered(&SignedIn(SessionId(session.access_key.clone())), own.index());
+        record.session = Some(session);
+        Ok(())
     }
 
     /// Proves the access key of the caller, and the code of an MFA device if one was typed.
@@ -236,17 +268,20 @@ impl<R: Replicated> Door<R> {
         published: Arc<Published>,
         code: &Plaintext,
         record: &mut OpenRecord<'_>,
-    ) -> Result<Claims, ApiError> {
+    ) -> Result<(Claims, Origin), ApiError> {
         let wrong =
             |error: ApiError| if error.code == ErrorCode::ServiceUnavailable { error } else { unproved(WRONG_KEY) };
         let view = self.current_view(own.caller, published, record).map_err(wrong)?;
         self.throttle.charge(&view.principal, own.caller.arrived)?;
+        // This refuses sessions that may never sign in. `admit` evaluates the policies.
         authorize(&view, Action::ConsoleLogin, &ForEverybody(()), &mut record.decision)?;
         let mut claims = Claims::continuing(&view.principal, view.session.as_deref(), view.now)?;
+        let mut origin = Origin::of_caller(&view);
         if !code.is_empty() {
-            claims.mfa = Some(self.use_code(&view, code).await?);
+            origin.parents.push(self.use_code(&view, code).await?);
+            claims.mfa = Some(view.now);
         }
-        Ok(Claims { begun_on: view.index(), ..claims })
+        Ok((Claims { begun_on: view.index(), ..claims }, origin))
     }
 
     async fn by_link(
@@ -254,7 +289,7 @@ impl<R: Replicated> Door<R> {
         own: &View<'_>,
         token: &Plaintext,
         record: &mut OpenRecord<'_>,
-    ) -> Result<Claims, ApiError> {
+    ) -> Result<(Claims, Origin), ApiError> {
         let link = Session::of_ticket(self.barrier(), own.state(), Purpose::Link, token);
         let proved = link.and_then(|link| Proved::in_session(Arc::new(link), own.state(), own.now).ok());
         let Some(Proved { principal, session: Some(link) }) = proved else {
@@ -264,7 +299,8 @@ impl<R: Replicated> Door<R> {
         if !self.end(own, &link, own.now.plus(LINK_TIME)).await? {
             return Err(unproved(USED_LINK));
         }
-        Ok(Claims { begun_on: own.index(), ..Claims::continuing(&principal, Some(&link), own.now)? })
+        let claims = Claims { begun_on: own.index(), ..Claims::continuing(&principal, Some(&link), own.now)? };
+        Ok((claims, link.origin.clone().ok_or(ErrorCode::InternalService)?))
     }
 
     async fn by_password(
@@ -273,7 +309,7 @@ impl<R: Replicated> Door<R> {
         (account, name): (&str, &str),
         [password, code, new_password]: [Plaintext; 3],
         record: &mut OpenRecord<'_>,
-    ) -> Result<Claims, ApiError> {
+    ) -> Result<(Claims, Origin), ApiError> {
         let state = own.state();
         let user = account_of(account, own)
             .zip(UserName::parse(name).ok())
@@ -294,35 +330,40 @@ impl<R: Replicated> Door<R> {
             super::passwords::must_fit(&new_password)?;
         }
         let mut claims = Claims { begun_on: own.index(), ..Claims::continuing(&view.principal, None, own.now)? };
+        let mut parents = vec![Parent::User(user.id), Parent::Password(user.id)];
         if state.mfa_devices_of(user.id).next().is_some() {
-            claims.mfa = Some(self.use_code(&view, &code).await?);
+            parents.push(self.use_code(&view, &code).await?);
+            claims.mfa = Some(view.now);
         }
         if known.password.must_change {
             // The command holds only if the user has not changed, so no revocation lies between the two indexes.
             claims.begun_on = self.set_password(own, user, known, new_password).await?;
         }
-        Ok(claims)
+        let origin = Origin { since: claims.begun_on, parents, access_key: None };
+        Ok((claims, origin))
     }
 
-    /// Uses up a code of one of the user's devices, and returns the time of that.
-    async fn use_code(&self, view: &View<'_>, typed: &Plaintext) -> Result<Timestamp, ApiError> {
+    /// Uses up a code of one of the user's devices, and returns that device.
+    async fn use_code(&self, view: &View<'_>, typed: &Plaintext) -> Result<Parent, ApiError> {
         let digits = str::from_utf8(typed.expose_secret()).ok().filter(|digits| digits.len() == 6);
         let code = digits
             .and_then(|digits| digits.parse().ok())
             .ok_or_else(|| ApiError::new(ErrorCode::MissingParameter, NEEDS_CODE))?;
         let Principal::User(user) = &view.principal else { return Err(unproved("Only users have MFA devices.")) };
-        let devices = view.state().mfa_devices_of(user.id);
-        let plans =
-            devices.map(|device| mfa::use_up::<()>(view, &MfaCode { serial: device.serial.clone(), code }, None));
-        let mut plans = plans.collect::<Result<Vec<_>, _>>()?;
+        let mut plans = Vec::new();
+        for device in view.state().mfa_devices_of(user.id) {
+            let plan = mfa::use_up::<()>(view, &MfaCode { serial: device.serial.clone(), code }, None)?;
+            let enabled_at = device.enabled.ok_or(ErrorCode::InternalService)?.at;
+            plans.push((plan, Parent::MfaDevice { serial: device.serial.clone(), enabled_at }));
+        }
         // A code that is right for one device is not counted against the others. A wrong one is counted against all.
-        if let Some(right) = plans.iter().position(|plan| matches!(plan, Plan::Propose(_))) {
+        if let Some(right) = plans.iter().position(|(plan, _)| matches!(plan, Plan::Propose(_))) {
             plans = vec![plans.swap_remove(right)];
         }
-        for plan in plans {
+        for (plan, device) in plans {
             match plan {
                 Plan::Propose(command) => match self.propose(view, command).await?.0 {
-                    Ok(_) => return Ok(view.now),
+                    Ok(_) => return Ok(device),
                     Err(_) => break,
                 },
                 Plan::Refuse(command, _) => drop(self.propose(view, command).await?),
@@ -420,15 +461,19 @@ impl SignatureCheck for TypedKey {
 
 use_case! {
     /// Makes a link that signs the caller in once.
-    CreateConsoleLink: CreateConsoleLink, CreateConsoleLinkInput => |_, _| Ok(ForEverybody(())) => ForEverybody<()> => Link;
+    CreateConsoleLink: CreateConsoleLink, CreateConsoleLinkInput => |_, _| Ok(ConsoleAccess) => ConsoleAccess => Link;
 }
 
-impl Read for CreateConsoleLink {
-    async fn act(_: Authorized<'_, ForEverybody<()>>, view: &View<'_>) -> Result<Link, ApiError> {
+impl Write for CreateConsoleLink {
+    fn plan(_: &Authorized<'_, ConsoleAccess>, view: &View<'_>) -> Result<Plan<Link>, ApiError> {
         must_be_final(view.state())?;
         let console = view.console.ok_or_else(|| ApiError::new(ErrorCode::InvalidRequest, NO_CONSOLE))?;
+        if view.state().sign_out_list().is_none() {
+            return Ok(Plan::Prepare(Command::EndSession(EndSession::create_list())));
+        }
         let mut claims = Claims {
             begun_on: view.index(),
+            secret: Origin::of_caller(view).encode(view.state())?,
             ..Claims::continuing(&view.principal, view.session.as_deref(), view.now)?
         };
         claims.certificate = view.caller.credential.certificate().map(Arc::from).or(claims.certificate);
@@ -437,11 +482,15 @@ impl Read for CreateConsoleLink {
             let digest = aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, &der);
             digest.as_ref().iter().map(|byte| format!("{byte:02X}")).collect::<Vec<_>>().join(":")
         });
-        Ok(Link {
+        Ok(Plan::Answer(Link {
             url: console.url.clone(),
             token: claims.ticket(view.barrier, view.state(), Purpose::Link, terms)?,
             fingerprint,
-        })
+        }))
+    }
+
+    fn output(_: Applied, _: &ConsoleAccess, _: &View<'_>) -> Option<Link> {
+        None
     }
 }
 
@@ -451,7 +500,18 @@ pub(crate) struct Link {
     fingerprint: Option<String>,
 }
 
+/// The response elements of a `ConsoleLogin` audit record, in the form that STS uses for new sessions.
+struct SignedIn(SessionId);
+
+struct SessionId(AccessKeyId);
+
 answers! {
+    SignedIn: |signed_in| {
+        "Credentials": signed_in.0,
+    }
+    SessionId: |id| {
+        "AccessKeyId": id.0.as_str(),
+    }
     Link: |link| {
         "Url": link.url,
         "Token": Value::SecretText(&link.token),

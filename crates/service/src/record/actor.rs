@@ -22,6 +22,8 @@ pub(super) fn actor(
     };
     let mut actor = Actor::new(ActorKind::Unknown);
     actor.access_key = access_key.map(|id| id.as_str().to_owned());
+    let source = session.and_then(|session| session.origin.as_ref()?.access_key.as_ref());
+    actor.source_access_key = source.map(|id| id.as_str().to_owned());
     actor.certificate = caller.credential.certificate().map(str::to_owned);
     actor.session = session.map(recorded);
     match principal {

@@ -16,6 +16,7 @@ mod credentials;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
 pub(crate) mod mfa;
+mod origin;
 pub(crate) mod picture;
 mod sts;
 mod ticket;
@@ -28,13 +29,14 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use key_service::{Barrier, SealedKind};
 use policy::{Kind, Policy};
-use state::{HeldPolicy, Lineage, PolicyRef, State};
+use state::{HeldPolicy, Lineage, Parent, PolicyRef, State};
 use types::{Principal, Tag, Timestamp, UniqueId, limits};
 
 use crate::opened::Opened;
 
 pub(crate) use claims::{Claims, Federation, Holder};
 pub(crate) use credentials::{Begun, SessionAsked, begin};
+pub(crate) use origin::Origin;
 pub(crate) use sts::{AssumeRole, GetAccessKeyInfo, GetCallerIdentity, GetSessionToken};
 pub(crate) use ticket::{ConsoleTerms, Person, Purpose};
 
@@ -49,6 +51,8 @@ pub(crate) struct Session {
     policy: Option<Arc<Policy>>,
     /// The further terms of a session of the console.
     pub(crate) console: Option<ConsoleTerms>,
+    /// The credentials behind a console session or link; absent for an STS session.
+    pub(crate) origin: Option<Origin>,
 }
 
 impl std::ops::Deref for Session {
@@ -78,7 +82,7 @@ impl Session {
 
     fn of(claims: Claims, console: Option<ConsoleTerms>) -> Option<Self> {
         let policy = claims.policy.as_deref().map(|text| Policy::parse(text, Kind::Identity)).transpose().ok()?;
-        Some(Self { claims, policy: policy.map(Arc::new), console })
+        Some(Self { claims, policy: policy.map(Arc::new), console, origin: None })
     }
 
     /// The principal of the session on a state; `None` if the holder is gone, or the session was revoked.
@@ -91,14 +95,23 @@ impl Session {
             }
             Holder::User(id) => {
                 let user = state.user(id).filter(|user| user.account == claims.account)?;
-                (user.sessions_revoked_at <= claims.begun_on).then(|| user.principal())
+                state.is_unrevoked(&Parent::User(user.id), claims.begun_on).then(|| user.principal())
             }
             Holder::Role { role, session } => {
                 let role = state.role(role).filter(|role| role.account == claims.account)?;
-                (role.sessions_revoked_at <= claims.begun_on)
+                state
+                    .is_unrevoked(&Parent::Role(role.id), claims.begun_on)
                     .then(|| role.limited_session(session.clone(), self.customer_policies()))
             }
         }
+    }
+
+    /// Returns whether the session was signed out of, or a credential that it depends on was revoked.
+    pub(crate) fn is_revoked(&self, state: &State) -> bool {
+        let is_unbound = |uri: &Arc<str>| !state.is_unrevoked(&Parent::Certificate(uri.clone()), self.begun_on);
+        self.certificate.as_ref().is_some_and(is_unbound)
+            || self.origin.as_ref().is_some_and(|origin| origin.is_revoked(state))
+            || (self.console.is_some() && state.has_ended_session(&self.access_key))
     }
 
     fn customer_policies(&self) -> Vec<UniqueId> {

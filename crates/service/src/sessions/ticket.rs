@@ -7,15 +7,17 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use key_service::{Barrier, SealedKind};
-use state::{Lineage, State};
+use state::{Level, Lineage, Parent, State};
 use types::{ApiError, ErrorCode, Plaintext, Principal, Timestamp, UniqueId};
 use zeroize::Zeroizing;
 
 use super::credentials::draw_id;
-use super::{Claims, Holder, Session, name_of};
+use super::{Claims, Holder, Origin, Session, name_of};
 
 /// Bytes of a ticket. Browsers keep cookies of 4,096 with their names and attributes.
 const TICKET_BYTES: usize = 3_800;
+/// The level from which every node checks the origin of a ticket.
+const CHECKS_ORIGIN: Level = Level(3);
 const TOO_LARGE: &str = "The policies and tags of this session are too large for the console.";
 
 /// The use of a ticket.
@@ -51,11 +53,15 @@ impl Person {
         Some(Self { user, signed_in_on: claims.begun_on, by_password })
     }
 
-    fn is_signed_in(&self, state: &State) -> bool {
-        let has_password =
-            state.login_profile(&self.user).is_some_and(|profile| profile.changed_at <= self.signed_in_on);
-        state.user(&self.user).is_some_and(|user| user.sessions_revoked_at <= self.signed_in_on)
-            && (has_password || !self.by_password)
+    /// The origin of a ticket from release 0.2.0, which names only the user and whether a password was used.
+    fn origin(self, has_certificate: bool) -> Origin {
+        let credential = match (self.by_password, has_certificate) {
+            (true, _) => Some(Parent::Password(self.user)),
+            (false, true) => None,
+            (false, false) => Some(Parent::UnknownAccessKey(self.user)),
+        };
+        let parents = credential.into_iter().chain([Parent::User(self.user)]).collect();
+        Origin { since: self.signed_in_on, parents, access_key: None }
     }
 }
 
@@ -104,15 +110,16 @@ impl Session {
     ) -> Option<Self> {
         let sealed =
             URL_SAFE_NO_PAD.decode(Some(ticket.expose_secret()).filter(|text| text.len() <= TICKET_BYTES)?).ok()?;
-        let opened = barrier.open(SealedKind::ConsoleTicket, &name(lineage, purpose), &sealed).ok()?;
+        let open = |level| barrier.open(SealedKind::ConsoleTicket, &name(lineage, purpose, level), &sealed).ok();
+        let opened = open(CHECKS_ORIGIN).or_else(|| open(Level::FIRST))?;
         let (terms, claims) = ConsoleTerms::decode(&opened)?;
-        Self::of(Claims::decode(claims)?, Some(terms))
-    }
-
-    /// Returns whether a session of the console was signed out of, or has lost its user or password.
-    pub(crate) fn was_signed_out(&self, state: &State) -> bool {
-        let Some(terms) = self.console else { return false };
-        state.has_ended_session(&self.access_key) || terms.person.is_some_and(|person| !person.is_signed_in(state))
+        let claims = Claims::decode(claims)?;
+        let origin = match terms.person.or_else(|| Person::of(&claims, false)) {
+            _ if !claims.secret.is_empty() => Origin::decode(claims.secret.expose_secret())?,
+            Some(person) => person.origin(claims.certificate.is_some()),
+            None => Origin { since: claims.begun_on, parents: Vec::new(), access_key: None },
+        };
+        Some(Self { origin: Some(origin), ..Self::of(claims, Some(terms))? })
     }
 }
 
@@ -133,7 +140,7 @@ impl Claims {
         let before = session.map(|session| &session.claims);
         Ok(Self {
             access_key: draw_id(account)?,
-            // Nothing is signed in such a session.
+            // Nothing is signed in such a session. The caller stores the `Origin` here.
             secret: Plaintext::new(Vec::new()),
             account,
             holder,
@@ -164,7 +171,7 @@ impl Claims {
         terms: ConsoleTerms,
     ) -> Result<Plaintext, ApiError> {
         let bytes = Zeroizing::new([&terms.encode()[..], &self.encode()].concat());
-        let sealed = barrier.seal(SealedKind::ConsoleTicket, &name(state.lineage(), purpose), &bytes);
+        let sealed = barrier.seal(SealedKind::ConsoleTicket, &name(state.lineage(), purpose, state.level()), &bytes);
         let ticket = Plaintext::new(URL_SAFE_NO_PAD.encode(sealed).into_bytes());
         if ticket.len() <= TICKET_BYTES {
             Ok(ticket)
@@ -174,6 +181,9 @@ impl Claims {
     }
 }
 
-fn name(lineage: Option<Lineage>, purpose: Purpose) -> Vec<u8> {
-    [&[purpose as u8], name_of(lineage.as_ref())].concat()
+/// The name that a ticket is sealed under. From [`CHECKS_ORIGIN`] on it is one that release 0.2.0 cannot open, because
+/// after a rollback that release would accept tickets whose origin has been revoked.
+fn name(lineage: Option<Lineage>, purpose: Purpose, level: Level) -> Vec<u8> {
+    let format = if level >= CHECKS_ORIGIN { 0x10 } else { 0 };
+    [&[format | purpose as u8], name_of(lineage.as_ref())].concat()
 }

@@ -19,19 +19,19 @@ use crate::identity::{DeleteUser, RevokeUserSessions};
 use crate::sessions::AssumeRole;
 use crate::{SessionTimes, SignIn};
 
-const PASSWORD: &str = "correct horse";
-const TIMES: SessionTimes = SessionTimes { whole: Duration::from_hours(8), idle: Duration::from_mins(30) };
+pub(super) const PASSWORD: &str = "correct horse";
+pub(super) const TIMES: SessionTimes = SessionTimes { whole: Duration::from_hours(8), idle: Duration::from_mins(30) };
 
 fn typed(text: &str) -> Plaintext {
     Plaintext::copy_from(text.as_bytes())
 }
 
-fn password(user: &str, password: &str) -> SignIn {
+pub(super) fn password(user: &str, password: &str) -> SignIn {
     let (account, user) = (String::new(), user.to_owned());
     SignIn::Password { account, user, password: typed(password), code: typed(""), new_password: typed("") }
 }
 
-fn access_key(secret: &[u8]) -> SignIn {
+pub(super) fn access_key(secret: &[u8]) -> SignIn {
     SignIn::AccessKey {
         id: USER_KEY.to_owned(),
         secret: Plaintext::copy_from(secret),
@@ -40,35 +40,35 @@ fn access_key(secret: &[u8]) -> SignIn {
     }
 }
 
-fn code<T>(result: Result<T, ApiError>) -> Option<ErrorCode> {
+pub(super) fn code<T>(result: Result<T, ApiError>) -> Option<ErrorCode> {
     result.err().map(|error| error.code)
 }
 
 /// The user `ann`, who may do everything, on a cluster with a console.
-fn people() -> People {
+pub(super) fn people() -> People {
     let people = People::new();
     people.allow("*", "*");
     people.world.door.console.get_or_init(|| ConsolePlace { url: String::new(), certificate: Box::new(|| None) });
     people
 }
 
-async fn give_password(people: &People, user: &str, password: &str) -> Result<(), ApiError> {
+pub(super) async fn give_password(people: &People, user: &str, password: &str) -> Result<(), ApiError> {
     let input = CreateLoginProfileInput { user_name: text(user), password: bytes(password), ..Default::default() };
     people.world.door.create_login_profile(&people.world.caller, input).await.map(drop)
 }
 
 /// Signs in, and returns the browser that has the cookie.
-async fn sign_in(people: &People, way: SignIn, times: SessionTimes) -> Result<Caller, ApiError> {
+pub(super) async fn sign_in(people: &People, way: SignIn, times: SessionTimes) -> Result<Caller, ApiError> {
     let cookie = Box::pin(people.world.door.sign_in(caller(Credential::Nothing, "us-east-1"), way, times)).await?;
     Ok(caller(Credential::Console(cookie), "us-east-1"))
 }
 
-async fn is_served(people: &People, browser: &Caller) -> bool {
+pub(super) async fn is_served(people: &People, browser: &Caller) -> bool {
     people.world.door.read::<SearchSecrets>(browser, SearchSecretsInput::default()).await.is_ok()
 }
 
-async fn link(people: &People, maker: &Caller) -> impl Fn() -> SignIn + use<> {
-    let link = people.world.door.read::<CreateConsoleLink>(maker, CreateConsoleLinkInput::default()).await.unwrap();
+pub(super) async fn link(people: &People, maker: &Caller) -> impl Fn() -> SignIn + use<> {
+    let link = people.world.door.write::<CreateConsoleLink>(maker, CreateConsoleLinkInput::default()).await.unwrap();
     move || SignIn::Link(Plaintext::copy_from(link.output.token.expose_secret()))
 }
 

@@ -23,6 +23,7 @@ mod policy;
 mod purge;
 mod reads;
 mod refusal;
+mod revoke_all;
 mod role;
 mod shown;
 mod store;
@@ -43,6 +44,7 @@ pub use oidc_provider::{OidcProvider, ProviderFacts, TokenReview};
 pub use permissions::{HeldPolicy, InlinePolicy, Permissions, PolicyRef};
 pub use policy::{ManagedPolicy, PolicyVersion};
 pub use refusal::IdentityRefusal;
+pub use revoke_all::RevokedCredential;
 pub use role::Role;
 pub use user::User;
 

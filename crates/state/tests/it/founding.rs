@@ -245,8 +245,10 @@ fn a_state_descends_from_its_own_life_and_from_the_saved_part_of_the_one_before(
 fn access_keys_can_be_shut_out_at_once() {
     let (_, node) = saved_and_gone_on();
     let mut state = node.state.found(found(1)).unwrap();
-    assert_eq!(state.deactivate_access_keys(), 2);
-    assert_eq!(state.deactivate_access_keys(), 0);
+    let kept = state.recovery_bindings(&[]);
+    assert_eq!((kept.len(), state.revoke_credentials(&kept).len()), (1, 2));
+    assert_eq!(state.revoke_credentials(&kept), []);
+    assert!(state.binding(&kept[0].name).is_some());
     let node = begun(state, node.now);
     assert!(!node.state.access_key(&key("AKIAROOT")).unwrap().active);
 }

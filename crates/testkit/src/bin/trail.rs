@@ -154,6 +154,7 @@ fn read(time: Timestamp, account: AccountId, user: &str, secret: String) -> Reco
         arn: Some(format!("arn:aws:iam::{account}:user/{user}")),
         name: Some(user.to_owned()),
         access_key: Some(format!("AKIA{}", drawn(user, 16))),
+        source_access_key: None,
         certificate: None,
         session: None,
     };

@@ -1,0 +1,190 @@
+//! Presents credentials to one node, over the AWS API, gRPC or the console.
+
+use std::fs;
+use std::io::{Read, Write};
+use std::net::TcpStream;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use aws_lc_rs::hmac;
+use client::Client;
+use client::sessions::GetCallerIdentityRequest;
+use serde_json::Value;
+use testkit::signed::Answer;
+use testkit::{Cluster, PATIENCE, SignedClient};
+use types::ErrorCode;
+
+/// A long-term or temporary access key.
+#[derive(Clone)]
+pub(super) struct Key {
+    pub(super) id: String,
+    pub(super) secret: String,
+    pub(super) token: Option<String>,
+}
+
+/// A virtual MFA device.
+#[derive(Clone)]
+pub(super) struct Device {
+    pub(super) serial: String,
+    pub(super) seed: Vec<u8>,
+}
+
+impl Device {
+    /// The current 30-second step.
+    pub(super) fn step() -> u64 {
+        SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs() / 30
+    }
+
+    /// The RFC 6238 code of a step.
+    pub(super) fn code_at(&self, step: u64) -> String {
+        let tag = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY, &self.seed), &step.to_be_bytes());
+        let offset = usize::from(tag.as_ref()[19] & 15);
+        let number = u32::from_be_bytes(tag.as_ref()[offset..offset + 4].try_into().unwrap());
+        format!("{:06}", (number & 0x7fff_ffff) % 1_000_000)
+    }
+
+    /// A code that enabling the device has not used up.
+    pub(super) fn code(&self) -> String {
+        self.code_at(Self::step() + 1)
+    }
+}
+
+/// Everything that a client needs to present a credential.
+#[derive(Clone)]
+pub(super) enum Credential {
+    Key(Key),
+    Certificate { certificate: String, key: String },
+    Password { account: String, user: String, password: String },
+    Code(Key, Device),
+    WebToken { role: String, token: String },
+    Link(String),
+    Cookie(String),
+}
+
+impl Credential {
+    pub(super) const fn is_single_use(&self) -> bool {
+        matches!(self, Self::Code(..) | Self::Link(_))
+    }
+}
+
+pub(super) struct Node {
+    pub(super) address: String,
+    console: String,
+    ca: String,
+    /// Signs as root of the first account.
+    pub(super) signed: SignedClient,
+}
+
+impl Node {
+    pub(super) fn new(cluster: &Cluster, address: String, console: String) -> Self {
+        let variable = |name| cluster.variable(name).unwrap();
+        let ca = fs::read_to_string(variable("CONCLAVE_CA")).unwrap();
+        let [id, secret, region] = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_REGION"].map(variable);
+        let signed = SignedClient::new(&address, &ca, id, secret, region).unwrap();
+        Self { address, console, ca, signed }
+    }
+
+    pub(super) fn all(cluster: &Cluster) -> Vec<Self> {
+        let nodes: Vec<Value> = serde_json::from_slice(&fs::read(cluster.dir().join("nodes.json")).unwrap()).unwrap();
+        let text = |node: &Value, name: &str| node[name].as_str().unwrap().to_owned();
+        nodes.iter().map(|node| Self::new(cluster, text(node, "client_addr"), text(node, "console_addr"))).collect()
+    }
+
+    /// Returns whether the node accepts a credential. Panics on any error other than its rejection.
+    pub(super) async fn accepts(&self, credential: &Credential) -> bool {
+        let response = match credential {
+            Credential::Key(key) => self.signed_by(key).sts("GetCallerIdentity", &[]).await.unwrap(),
+            Credential::Code(key, device) => {
+                let parameters = [("SerialNumber", &*device.serial), ("TokenCode", &device.code())];
+                self.signed_by(key).sts("GetSessionToken", &parameters).await.unwrap()
+            }
+            Credential::WebToken { role, token } => self.assume_with_web_identity(role, token).await,
+            Credential::Certificate { .. } => {
+                let result = self.client(credential).sessions().get_caller_identity(GetCallerIdentityRequest {}).await;
+                let is_rejected = |error: &client::Error| error.code() == Some(ErrorCode::UnrecognizedClient);
+                return result.inspect_err(|error| assert!(is_rejected(error), "{error}")).is_ok();
+            }
+            Credential::Password { .. } | Credential::Link(_) => return self.sign_in(credential).is_some(),
+            Credential::Cookie(cookie) => {
+                let (status, _) = self.request("GET /me", cookie, &[]);
+                assert!([200, 303].contains(&status), "status {status}");
+                return status == 200;
+            }
+        };
+        let rejections = ["InvalidClientTokenId", "InvalidIdentityToken", "AccessDenied"];
+        let is_accepted = response.status.is_success();
+        assert!(is_accepted || rejections.contains(&response.element("Code").unwrap()), "{}", response.body);
+        is_accepted
+    }
+
+    pub(super) fn signed_by(&self, key: &Key) -> SignedClient {
+        match &key.token {
+            Some(token) => self.signed.in_session(&key.id, &key.secret, token),
+            None => self.signed.with_key(&key.id, &key.secret),
+        }
+    }
+
+    /// A gRPC client that authenticates with a key or a certificate.
+    pub(super) fn client(&self, credential: &Credential) -> Client {
+        let builder = Client::builder().endpoints([&*self.address]).ca_pem(&self.ca).deadline(PATIENCE);
+        let builder = match credential {
+            Credential::Key(key) | Credential::Code(key, _) => {
+                builder.access_key(&key.id, &key.secret, key.token.as_ref())
+            }
+            Credential::Certificate { certificate, key } => builder.identity_pem(certificate, key),
+            _ => panic!("gRPC does not accept this credential"),
+        };
+        builder.connect().unwrap()
+    }
+
+    pub(super) async fn assume_with_web_identity(&self, role: &str, token: &str) -> Answer {
+        let action = "AssumeRoleWithWebIdentity";
+        let fields = [("RoleArn", role), ("RoleSessionName", "web"), ("WebIdentityToken", token)];
+        let form = format!("Version=2011-06-15&Action={action}&{}", encode(&fields));
+        self.signed.send(self.signed.form(action, &form)).await.unwrap()
+    }
+
+    /// Signs in to the console. Returns the cookie, or `None` if the credential is rejected.
+    pub(super) fn sign_in(&self, credential: &Credential) -> Option<String> {
+        let post = |fields: &[(&str, &str)]| self.request("POST /sign-in", "", fields);
+        let with_key = |key: &Key, code: &str| {
+            let token = key.token.as_deref().unwrap_or_default();
+            post(&[("do", "key"), ("id", &key.id), ("secret", &key.secret), ("token", token), ("code", code)])
+        };
+        let (status, cookie) = match credential {
+            Credential::Key(key) => with_key(key, ""),
+            Credential::Code(key, device) => with_key(key, &device.code()),
+            Credential::Password { account, user, password } => {
+                post(&[("do", "password"), ("account", account), ("user", user), ("password", password)])
+            }
+            Credential::Link(token) => post(&[("do", "link"), ("token", token)]),
+            _ => panic!("the console does not accept this credential"),
+        };
+        assert!([303, 400].contains(&status), "status {status}");
+        cookie
+    }
+
+    /// Sends `METHOD /path` to the console. Returns the status and the new cookie.
+    pub(super) fn request(&self, line: &str, cookie: &str, fields: &[(&str, &str)]) -> (u16, Option<String>) {
+        let (host, body) = (&self.console, encode(fields));
+        let request = format!(
+            "{line} HTTP/1.1\r\nHost: {host}\r\nOrigin: http://{host}\r\nSec-Fetch-Site: same-origin\r\n\
+             Cookie: {cookie}\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{body}",
+            body.len()
+        );
+        let (mut stream, mut response) = (TcpStream::connect(host).unwrap(), String::new());
+        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        stream.write_all(request.as_bytes()).unwrap();
+        stream.read_to_string(&mut response).unwrap();
+        let cookie = response.lines().find_map(|line| line.strip_prefix("set-cookie: ")?.split(';').next());
+        (response.split(' ').nth(1).unwrap().parse().unwrap(), cookie.map(str::to_owned))
+    }
+}
+
+fn encode(fields: &[(&str, &str)]) -> String {
+    let escape = |byte: u8| match byte.is_ascii_alphanumeric() {
+        true => char::from(byte).to_string(),
+        false => format!("%{byte:02X}"),
+    };
+    let pair = |(name, value): &(&str, &str)| format!("{name}={}", value.bytes().map(escape).collect::<String>());
+    fields.iter().map(pair).collect::<Vec<_>>().join("&")
+}

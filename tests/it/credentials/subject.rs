@@ -1,0 +1,329 @@
+//! The identities of one test case. Issues each kind of credential, and applies each revocation.
+
+use std::fs;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair};
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use client::Client;
+use client::accounts::{CloseAccountRequest, CreateAccountRequest, ReopenAccountRequest};
+use client::console::CreateConsoleLinkRequest;
+use client::identity::{BindCertificateRequest, UnbindCertificateRequest};
+use client::sessions::{
+    AssumeRoleRequest, CreateOidcProviderRequest, Credentials, GetSessionTokenRequest, RevokeRoleSessionsRequest,
+    RevokeUserSessionsRequest,
+};
+use net::pki::{CertificateAuthority, PrivateKeyPem};
+use serde_json::json;
+use state::{CredentialKind as Kind, Revocation};
+use testkit::Cluster;
+use testkit::signed::Answer;
+
+use super::node::{Credential, Device, Key, Node};
+
+const FIRST_ACCOUNT: &str = "123456789012";
+const PASSWORD: &str = "correct horse";
+const AUDIENCE: &str = "sts.amazonaws.com";
+
+/// A user, a role and an identity provider with one name, as far as the case needs them.
+pub(super) struct Subject {
+    name: String,
+    account: String,
+    /// The root key of the account.
+    root: Key,
+    /// The root key of the first account.
+    operator: Key,
+    key: Option<Key>,
+    device: Option<Device>,
+    /// The stored credential that the chain starts with.
+    stored: Option<Credential>,
+}
+
+impl Subject {
+    /// Creates everything that `chain` needs in the replicated state.
+    pub(super) async fn create(cluster: &Cluster, node: &Node, number: usize, chain: &[Kind], is_tenant: bool) -> Self {
+        let [id, secret] = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"].map(|name| cluster.variable(name).unwrap());
+        let operator = Key { id: id.to_owned(), secret: secret.to_owned(), token: None };
+        let (name, account, root) = (format!("case{number}"), FIRST_ACCOUNT.to_owned(), operator.clone());
+        let mut subject = Self { name, account, root, operator, key: None, device: None, stored: None };
+        if is_tenant {
+            let request = CreateAccountRequest { name: subject.name.clone(), account_id: None };
+            let tenant = subject.as_operator(node).accounts().create_account(request).await.unwrap();
+            subject.account.clone_from(&tenant.account_id);
+            subject.root =
+                Key { id: tenant.access_key_id.clone(), secret: tenant.secret_access_key.clone(), token: None };
+        }
+        subject.on_user(node, "CreateUser", &[]).await;
+        // A user session needs MFA to enter the console.
+        if chain.contains(&Kind::MfaDevice) || chain.contains(&Kind::UserSession) {
+            subject.device = Some(subject.create_device(node).await);
+        }
+        subject.stored = Some(subject.create_stored(cluster, node, chain[0]).await);
+        if chain.iter().any(|kind| *kind == Kind::WebIdentityToken || Revocation::DeleteRole.targets().contains(kind)) {
+            subject.create_role(node, chain[0] == Kind::WebIdentityToken).await;
+        }
+        subject
+    }
+
+    async fn create_stored(&mut self, cluster: &Cluster, node: &Node, kind: Kind) -> Credential {
+        match kind {
+            Kind::AccessKey => Credential::Key(self.create_key(node).await),
+            Kind::MfaDevice => Credential::Code(self.create_key(node).await, self.device.clone().unwrap()),
+            Kind::Password => {
+                self.on_user(node, "CreateLoginProfile", &[("Password", PASSWORD)]).await;
+                let (account, user) = (self.account.clone(), self.name.clone());
+                Credential::Password { account, user, password: PASSWORD.to_owned() }
+            }
+            Kind::Certificate => self.create_certificate(cluster, node).await,
+            Kind::WebIdentityToken => self.create_provider(node).await,
+            _ => panic!("the test cannot create a stored {kind:?}"),
+        }
+    }
+
+    /// Derives the last credential of `chain`.
+    pub(super) async fn issue(&self, node: &Node, chain: &[Kind]) -> Credential {
+        let mut credential = self.stored.clone().unwrap();
+        for kind in chain {
+            credential = self.derive(node, *kind, credential).await;
+        }
+        credential
+    }
+
+    async fn derive(&self, node: &Node, kind: Kind, source: Credential) -> Credential {
+        match kind {
+            Kind::AccessKey | Kind::Password | Kind::Certificate | Kind::MfaDevice | Kind::WebIdentityToken => source,
+            Kind::UserSession => {
+                let device = self.device.as_ref().unwrap();
+                let (serial_number, token_code) = (Some(device.serial.clone()), Some(device.code()));
+                let request = GetSessionTokenRequest { serial_number, token_code, duration_seconds: None };
+                temporary(node.client(&source).sessions().get_session_token(request).await.unwrap().credentials)
+            }
+            Kind::RoleSession => {
+                let (role_arn, role_session_name) = (self.arn("role"), self.name.clone());
+                let request = AssumeRoleRequest { role_arn, role_session_name, ..Default::default() };
+                temporary(node.client(&source).sessions().assume_role(request).await.unwrap().credentials)
+            }
+            Kind::WebIdentitySession => {
+                let Credential::WebToken { role, token } = source else { panic!("not a web identity token") };
+                Credential::Key(key_in(&node.assume_with_web_identity(&role, &token).await))
+            }
+            Kind::ConsoleLink => {
+                let link = node.client(&source).console().create_console_link(CreateConsoleLinkRequest {}).await;
+                Credential::Link(link.unwrap().token.clone())
+            }
+            Kind::ConsoleSession => Credential::Cookie(node.sign_in(&source).unwrap()),
+            Kind::SwitchedRole => {
+                let Credential::Cookie(cookie) = source else { panic!("not a console session") };
+                Credential::Cookie(
+                    node.request("POST /me", &cookie, &[("do", "role"), ("role", &self.name)]).1.unwrap(),
+                )
+            }
+        }
+    }
+
+    /// Applies a revocation. Signing out acts on `credential`, everything else on the identities.
+    pub(super) async fn revoke(&self, node: &Node, revocation: Revocation, credential: &Credential) {
+        let (name, provider) = (self.name.clone(), self.provider_arn());
+        let provider = ("OpenIDConnectProviderArn", provider.as_str());
+        match revocation {
+            Revocation::DeactivateAccessKey => {
+                let parameters = [("AccessKeyId", &*self.key.as_ref().unwrap().id), ("Status", "Inactive")];
+                self.on_user(node, "UpdateAccessKey", &parameters).await;
+            }
+            Revocation::DeleteAccessKey => self.delete_key(node).await,
+            Revocation::ChangePassword => {
+                self.on_user(node, "UpdateLoginProfile", &[("Password", "another password")]).await;
+            }
+            Revocation::DeletePassword => self.delete_password(node).await,
+            Revocation::UnbindCertificate => self.unbind(node).await,
+            Revocation::DeactivateMfaDevice => self.deactivate_device(node).await,
+            Revocation::RemoveClientId => {
+                self.iam(node, "RemoveClientIDFromOpenIDConnectProvider", &[provider, ("ClientID", AUDIENCE)]).await;
+            }
+            Revocation::DeleteIdentityProvider => {
+                drop(self.iam(node, "DeleteOpenIDConnectProvider", &[provider]).await)
+            }
+            Revocation::RevokeUserSessions => {
+                let request = RevokeUserSessionsRequest { user_name: name };
+                self.as_root(node).sessions().revoke_user_sessions(request).await.unwrap();
+            }
+            Revocation::RevokeRoleSessions => {
+                let request = RevokeRoleSessionsRequest { role_name: name };
+                self.as_root(node).sessions().revoke_role_sessions(request).await.unwrap();
+            }
+            Revocation::DeleteUser => {
+                self.delete_key(node).await;
+                self.delete_password(node).await;
+                self.unbind(node).await;
+                self.deactivate_device(node).await;
+                self.on_user(node, "DeleteUser", &[]).await;
+            }
+            Revocation::DeleteRole => drop(self.iam(node, "DeleteRole", &[("RoleName", &name)]).await),
+            Revocation::SignOut => match credential {
+                Credential::Cookie(cookie) => assert_eq!(node.request("POST /sign-out", cookie, &[]).0, 303),
+                link => assert!(node.sign_in(link).is_some()),
+            },
+            Revocation::CloseAccount => self.close_account(node).await,
+        }
+    }
+
+    /// Deletes the password, which would block the downgrade to level 1.
+    pub(super) async fn allow_first_level(&self, node: &Node) {
+        if !matches!(self.stored, Some(Credential::Password { .. })) {
+            return;
+        }
+        if self.account == FIRST_ACCOUNT {
+            return self.delete_password(node).await;
+        }
+        let request = ReopenAccountRequest { account_id: self.account.clone() };
+        self.as_operator(node).accounts().reopen_account(request).await.unwrap();
+        self.delete_password(node).await;
+        self.close_account(node).await;
+    }
+
+    async fn create_key(&mut self, node: &Node) -> Key {
+        let key = key_in(&self.on_user(node, "CreateAccessKey", &[]).await);
+        self.key.insert(key).clone()
+    }
+
+    async fn create_device(&self, node: &Node) -> Device {
+        let created = self.iam(node, "CreateVirtualMFADevice", &[("VirtualMFADeviceName", &self.name)]).await;
+        let seed = base64::engine::general_purpose::STANDARD.decode(created.element("Base32StringSeed").unwrap());
+        let device =
+            Device { serial: created.element("SerialNumber").unwrap().to_owned(), seed: base32(&seed.unwrap()) };
+        let step = Device::step();
+        let [first, second] = [step - 1, step].map(|step| device.code_at(step));
+        let parameters =
+            [("SerialNumber", &*device.serial), ("AuthenticationCode1", &first), ("AuthenticationCode2", &second)];
+        self.on_user(node, "EnableMFADevice", &parameters).await;
+        device
+    }
+
+    async fn create_certificate(&self, cluster: &Cluster, node: &Node) -> Credential {
+        let read = |name: &str| fs::read_to_string(cluster.dir().join("operator").join(name)).unwrap();
+        let authority =
+            CertificateAuthority::from_pem(&read("client-ca.pem"), PrivateKeyPem::new(read("client-ca.key")));
+        let issued = authority.unwrap().issue_client(&self.uri(), "client", SystemTime::now()).unwrap();
+        let user_name = Some(self.name.clone());
+        let request = BindCertificateRequest { certificate_uri: self.uri(), user_name, ..Default::default() };
+        self.as_root(node).identity().bind_certificate(request).await.unwrap();
+        Credential::Certificate { certificate: issued.certificate, key: issued.key.expose_secret().to_owned() }
+    }
+
+    /// Registers a provider with static keys, so that no node connects to it, and returns one of its tokens.
+    async fn create_provider(&self, node: &Node) -> Credential {
+        let (pair, url) = (Ed25519KeyPair::generate().unwrap(), format!("https://{}", self.issuer()));
+        let jwk = json!({"kty": "OKP", "kid": "one", "crv": "Ed25519", "x": URL_SAFE_NO_PAD.encode(pair.public_key())});
+        let request = CreateOidcProviderRequest {
+            url: url.clone(),
+            client_id_list: vec![AUDIENCE.to_owned()],
+            keys: Some(json!({"keys": [jwk]}).to_string()),
+            ..Default::default()
+        };
+        self.as_root(node).oidc_providers().create_oidc_provider(request).await.unwrap();
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs();
+        let claims = json!({"iss": url, "sub": "workload", "aud": AUDIENCE, "iat": now, "exp": now + 3_600});
+        let parts = [json!({"alg": "EdDSA", "kid": "one"}), claims];
+        let signed = parts.map(|part| URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
+        let token = format!("{signed}.{}", URL_SAFE_NO_PAD.encode(pair.sign(signed.as_bytes())));
+        Credential::WebToken { role: self.arn("role"), token }
+    }
+
+    async fn create_role(&self, node: &Node, is_federated: bool) {
+        let mut statements = vec![json!({"Effect": "Allow", "Action": "sts:AssumeRole", "Principal": {"AWS": "*"}})];
+        statements.extend(is_federated.then(|| {
+            json!({
+                "Effect": "Allow", "Action": "sts:AssumeRoleWithWebIdentity",
+                "Principal": {"Federated": self.provider_arn()},
+                "Condition": {"StringEquals": {format!("{}:sub", self.issuer()): "workload"}},
+            })
+        }));
+        let trust = json!({"Version": "2012-10-17", "Statement": statements}).to_string();
+        self.iam(node, "CreateRole", &[("RoleName", &self.name), ("AssumeRolePolicyDocument", &trust)]).await;
+    }
+
+    async fn delete_key(&self, node: &Node) {
+        if let Some(key) = &self.key {
+            self.on_user(node, "DeleteAccessKey", &[("AccessKeyId", &key.id)]).await;
+        }
+    }
+
+    async fn delete_password(&self, node: &Node) {
+        let response = node.signed_by(&self.root).iam("DeleteLoginProfile", &[("UserName", &self.name)]).await.unwrap();
+        assert!(response.status.is_success() || response.body.contains("NoSuchEntity"), "{}", response.body);
+    }
+
+    async fn unbind(&self, node: &Node) {
+        if matches!(self.stored, Some(Credential::Certificate { .. })) {
+            let request = UnbindCertificateRequest { certificate_uri: self.uri() };
+            self.as_root(node).identity().unbind_certificate(request).await.unwrap();
+        }
+    }
+
+    async fn deactivate_device(&self, node: &Node) {
+        if let Some(device) = &self.device {
+            self.on_user(node, "DeactivateMFADevice", &[("SerialNumber", &device.serial)]).await;
+        }
+    }
+
+    async fn close_account(&self, node: &Node) {
+        let request = CloseAccountRequest { account_id: self.account.clone(), window_in_days: None };
+        self.as_operator(node).accounts().close_account(request).await.unwrap();
+    }
+
+    async fn iam(&self, node: &Node, action: &str, parameters: &[(&str, &str)]) -> Answer {
+        let response = node.signed_by(&self.root).iam(action, parameters).await.unwrap();
+        assert!(response.status.is_success(), "{action}: {}", response.body);
+        response
+    }
+
+    async fn on_user(&self, node: &Node, action: &str, parameters: &[(&str, &str)]) -> Answer {
+        self.iam(node, action, &[&[("UserName", &*self.name)], parameters].concat()).await
+    }
+
+    fn as_root(&self, node: &Node) -> Client {
+        node.client(&Credential::Key(self.root.clone()))
+    }
+
+    fn as_operator(&self, node: &Node) -> Client {
+        node.client(&Credential::Key(self.operator.clone()))
+    }
+
+    fn arn(&self, kind: &str) -> String {
+        format!("arn:aws:iam::{}:{kind}/{}", self.account, self.name)
+    }
+
+    fn issuer(&self) -> String {
+        format!("{}.invalid", self.name)
+    }
+
+    fn provider_arn(&self) -> String {
+        format!("{}.invalid", self.arn("oidc-provider"))
+    }
+
+    fn uri(&self) -> String {
+        format!("spiffe://test/{}/{}", self.account, self.name)
+    }
+}
+
+fn key_in(response: &Answer) -> Key {
+    let [id, secret] = ["AccessKeyId", "SecretAccessKey"].map(|name| response.element(name).unwrap().to_owned());
+    Key { id, secret, token: response.element("SessionToken").ok().map(str::to_owned) }
+}
+
+fn temporary(credentials: Option<Credentials>) -> Credential {
+    let Credentials { access_key_id, secret_access_key, session_token, .. } = &credentials.unwrap();
+    Credential::Key(Key {
+        id: access_key_id.clone(),
+        secret: secret_access_key.clone(),
+        token: Some(session_token.clone()),
+    })
+}
+
+/// Decodes RFC 4648 base 32 whose length is a multiple of eight.
+fn base32(text: &[u8]) -> Vec<u8> {
+    let digit = |letter: &u8| u64::from(if letter.is_ascii_digit() { letter - b'2' + 26 } else { letter - b'A' });
+    let block = |letters: &[u8]| letters.iter().fold(0, |bits, letter| bits << 5 | digit(letter)).to_be_bytes();
+    text.chunks(8).flat_map(|letters| block(letters).into_iter().skip(3)).collect()
+}
