@@ -368,7 +368,7 @@ impl CertificateAuthority {
     /// client certificates only. Returns PEM.
     ///
     /// A cross-signature cannot be withdrawn, but verifiers that trust the new certificate reject every server chain
-    /// through one. OpenSSL and Go enforce the path length of a trust anchor; rustls enforces only its name constraints.
+    /// through one. OpenSSL enforces the path length of a trust anchor; rustls enforces only its name constraints.
     ///
     /// # Errors
     /// [`PkiError::CommonName`] if the subject is not that of an authority from [`Self::create`].
