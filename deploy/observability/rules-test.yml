@@ -178,6 +178,15 @@ tests:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 30m
         exp_samples: [{labels: '{alertname="ConclaveAuditUnavailable",instance="bad"}', value: 1}]
+  - name: ConclaveAuditRecordsEvicted
+    interval: 1m
+    input_series:
+      - {series: 'conclave_audit_evicted_records{instance="bad"}', values: 0x20 500x10}
+      - {series: 'conclave_audit_evicted_records{instance="good"}', values: 0x30}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{alertname="ConclaveAuditRecordsEvicted",instance="bad"}', value: 1}]
   - name: ConclaveAuditSinkBehind
     interval: 1m
     input_series:

@@ -105,6 +105,13 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The node cannot write audit records, and gives no values. Free space on its disk.
+      - alert: ConclaveAuditRecordsEvicted
+        expr: delta(conclave_audit_evicted_records[1h]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: >-
+            The audit trail is full and evicts records before they expire. Find the cause with conclave audit lookup
+            --all-accounts --event AuditEviction, or raise max_bytes in [audit].
       - alert: ConclaveAuditSinkBehind
         expr: >-
           conclave_audit_sink_lag_records > ignoring (sink) group_left () 60 * rate(conclave_audit_records_total[5m])

@@ -120,6 +120,16 @@ impl Archive {
         self.files.read().unwrap_or_else(PoisonError::into_inner).values().map(|file| file.bytes).sum()
     }
 
+    /// Returns the size of each file.
+    pub(crate) fn sizes(&self) -> BTreeMap<u32, u64> {
+        self.files().into_iter().map(|(number, file)| (number, file.bytes)).collect()
+    }
+
+    /// Describes the blocks of a file, in order.
+    pub(crate) fn blocks(&self, number: u32) -> Vec<Facts> {
+        self.file(number).map(|file| file.facts.clone()).unwrap_or_default()
+    }
+
     /// The oldest file, and the time of its latest record.
     pub(crate) fn oldest(&self) -> Option<(u32, Timestamp)> {
         let files = self.files.read().unwrap_or_else(PoisonError::into_inner);

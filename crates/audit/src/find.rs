@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use prost::Message;
-use types::{ClusterId, Timestamp};
+use types::{ClusterId, NodeId, Timestamp};
 
 use crate::decode::record_of;
 use crate::event_id::{event_id, place_of};
@@ -70,17 +70,26 @@ impl<'a> Finding<'a> {
     /// Tells whether a run can have a record for the answer.
     pub(crate) fn wants(&self, facts: &Facts) -> bool {
         let has_it = |(node, sequence)| facts.node.0 == node && (facts.first..=facts.last()).contains(&sequence);
-        facts.earliest <= self.newest() && facts.latest >= self.search.from && self.only.is_none_or(has_it)
+        self.overlaps(facts.earliest, facts.latest) && self.only.is_none_or(has_it)
+    }
+
+    /// Returns whether records of a time span can belong to the page.
+    pub(crate) fn overlaps(&self, earliest: Timestamp, latest: Timestamp) -> bool {
+        earliest <= self.newest() && latest >= self.search.from
     }
 
     /// Takes the records of a run that belong to the answer.
     pub(crate) fn look(&mut self, run: &Run) {
-        for (sequence, frame) in run.frames() {
-            let node = run.facts.node.0;
-            if self.only.is_some_and(|only| only != (node, sequence)) || !self.may_be_meant(message(frame)) {
+        self.look_at(run.frames().map(|(sequence, frame)| (run.facts.node, sequence, message(frame))));
+    }
+
+    /// Collects the matches among messages, each given with its node and sequence number.
+    pub(crate) fn look_at<'m>(&mut self, records: impl Iterator<Item = (NodeId, u64, &'m [u8])>) {
+        for (NodeId(node), sequence, message) in records {
+            if self.only.is_some_and(|only| only != (node, sequence)) || !self.may_be_meant(message) {
                 continue;
             }
-            let Some(record) = pb::Record::decode(message(frame)).ok().and_then(|record| record_of(record).ok()) else {
+            let Some(record) = pb::Record::decode(message).ok().and_then(|record| record_of(record).ok()) else {
                 tracing::warn!(node, sequence, "a record of the audit trail is of another version");
                 continue;
             };

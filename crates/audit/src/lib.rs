@@ -15,6 +15,7 @@
 //! witness   holds the beginnings of other members until their disks have them
 //! run       chains and seals them
 //! archive   compresses those that are older
+//! retention deletes expired records, and evicts those of the largest owners from a full trail
 //! catalog   knows where they are, and find looks through them
 //! rescue    saves what is left of a damaged log
 //! copies    are what peers give each other
@@ -30,6 +31,7 @@ mod copies;
 mod decode;
 mod encode;
 mod event_id;
+mod evictions;
 mod fate;
 mod find;
 mod index;
@@ -40,9 +42,12 @@ mod packed;
 mod recent;
 mod record;
 mod rescue;
+mod retained;
+mod retention;
 mod run;
 mod schema;
 mod search;
+mod shares;
 mod store;
 mod trail;
 mod verify;

@@ -6,7 +6,7 @@
 //! damaged entries. A new chain begins then: the numbers of its records are higher than any before, so no record is
 //! taken for another.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::fs::{self, DirEntry};
 use std::io::{self, Write};
 use std::os::unix::fs::MetadataExt;
@@ -21,7 +21,7 @@ use key_service::Barrier;
 use prost::Message;
 use storage::log::LogStore;
 use tokio::sync::Semaphore;
-use types::{NodeId, Timestamp, TrailChain};
+use types::{AccountId, NodeId, Timestamp, TrailChain};
 
 use crate::catalog::{Catalog, Index, Slot};
 use crate::commit::{Committer, REQUEST_TIME, reason};
@@ -30,11 +30,14 @@ use crate::decode::record_of;
 use crate::event_id::event_id;
 use crate::find::Finding;
 use crate::keys::OwnTerms;
-use crate::record::{Kind, Record};
+use crate::record::{Kind, Record, Value};
 use crate::rescue::rescue;
+use crate::retained::is_damage;
+use crate::retention::{Report, Round};
 use crate::run::{Facts, Head, message};
 use crate::schema as pb;
 use crate::search::{Located, Page, Place, Search};
+use crate::shares::Owner;
 use crate::store::{Archived, Fault, OpenError, ReadError, Reader, Store, set_aside, sync};
 use crate::trail::{Ticket, Trail, TrailFuture, Unavailable};
 use crate::verify::{Anchor, verify};
@@ -46,9 +49,6 @@ const NICE: i32 = 10;
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// The part of the log that stays when the rest goes to the archive.
 const KEPT_SHARE: u64 = 4;
-/// Pause between two deletions of files for their age, so that a clock which is wrong deletes little before somebody
-/// notices.
-const DELETION_PAUSE: Duration = Duration::from_mins(10);
 /// Pause between two looks whether the last requests have ended.
 const END_PAUSE: Duration = Duration::from_millis(10);
 /// Searches at once. Each keeps a processor busy until it ends.
@@ -65,7 +65,7 @@ pub struct TrailOptions {
     pub segment_bytes: u64,
     /// Bytes of the log beyond which its older records go to the archive.
     pub log_bytes: u64,
-    /// Bytes of the archive beyond which its oldest records are deleted.
+    /// Bytes of archived records beyond which those of the largest owners are evicted.
     pub archive_bytes: u64,
     /// Days for which records are kept.
     pub days: u32,
@@ -84,6 +84,8 @@ pub struct TrailFigures {
     pub waiting: u64,
     /// Bytes of all files, with the copies of other nodes' records.
     pub disk_bytes: u64,
+    /// Records that were evicted for lack of space and would otherwise still be kept. Survives restarts.
+    pub evicted: u64,
 }
 
 /// The audit trail of a node. Dropping it writes what waits.
@@ -104,7 +106,6 @@ struct Inner {
     store: RwLock<Option<Arc<Store>>>,
     /// True once the log was lost or could not be opened: it is tried again when there is space for it.
     needs_space: AtomicBool,
-    deleted: Mutex<Option<Instant>>,
     searches: Arc<Semaphore>,
     /// First records of the damaged runs that the log names.
     passed: Mutex<BTreeSet<u64>>,
@@ -176,6 +177,21 @@ impl NodeTrail {
     #[cfg(test)]
     pub(crate) fn look_at_notes_after(&self, time: Duration) {
         self.inner.look_at_notes(&self.inner.store().unwrap(), Instant::now() + time);
+    }
+
+    /// Archives the whole log and runs retention until the trail is within its capacity.
+    #[cfg(test)]
+    pub(crate) async fn settle(&self) {
+        let (inner, store) = (&self.inner, self.inner.store().unwrap());
+        self.flush().durable().await.unwrap();
+        inner.archive_all().unwrap();
+        loop {
+            inner.apply_retention(&store).unwrap();
+            self.flush().durable().await.unwrap();
+            if store.archive.bytes() + store.retained().bytes() <= inner.options.archive_bytes {
+                return;
+            }
+        }
     }
 
     /// Moves the whole log to the archive, which has no beginnings. Programs of level 1 can open the trail afterwards,
@@ -260,7 +276,8 @@ impl NodeTrail {
     pub fn figures(&self) -> TrailFigures {
         let committer = &self.inner.committer;
         let disk_bytes = bytes_in(&self.inner.dir);
-        TrailFigures { written: committer.written(), waiting: committer.waiting(), disk_bytes }
+        let evicted = self.inner.store().map_or(0, |store| store.evictions.records());
+        TrailFigures { written: committer.written(), waiting: committer.waiting(), disk_bytes, evicted }
     }
 
     /// The number of this node's own records after a number.
@@ -414,7 +431,6 @@ impl Inner {
             committer,
             store: RwLock::default(),
             needs_space: AtomicBool::new(false),
-            deleted: Mutex::default(),
             searches: Arc::new(Semaphore::new(SEARCHES)),
             passed: Mutex::default(),
             parcels: RecentParcels::default(),
@@ -468,7 +484,7 @@ impl Inner {
         if let Err(error) = self.archive(&store) {
             tracing::warn!(error = error_line(&error), "older records of the audit trail stay in its log");
         }
-        if let Err(error) = self.delete_oldest(&store) {
+        if let Err(error) = self.apply_retention(&store) {
             tracing::warn!(%error, "the oldest records of the audit trail cannot be deleted");
         }
     }
@@ -520,19 +536,45 @@ impl Inner {
         move |time| time.plus_days(days) < now
     }
 
-    /// Deletes a file of the archive if it is too old, or all files together are too large.
-    fn delete_oldest(&self, store: &Store) -> io::Result<()> {
-        let Some((file, latest)) = store.archive.oldest() else { return Ok(()) };
-        if store.archive.bytes() > self.options.archive_bytes {
-            tracing::warn!(file, "the audit trail has its size, and its oldest records are deleted");
-            return store.archive.delete(file, &self.catalog);
+    /// Deletes expired records and, if the trail is full, evicts others. Evictions are themselves recorded.
+    fn apply_retention(&self, store: &Store) -> io::Result<()> {
+        let (capacity, is_expired) = (self.options.archive_bytes, self.expiry());
+        let round = Round { store, catalog: &self.catalog, node: self.node, capacity, is_expired: &is_expired };
+        let mut report = Report::default();
+        let mut retention = store.retention.lock().unwrap_or_else(PoisonError::into_inner);
+        let result = retention.run(&round, &mut report);
+        if report.needs_record && report.evicted.is_empty() {
+            drop(self.committer.add(&self.event("conclave:AuditTrailFull")));
         }
-        let mut deleted = self.deleted.lock().unwrap_or_else(PoisonError::into_inner);
-        if self.expiry()(latest) && deleted.is_none_or(|at| at.elapsed() >= DELETION_PAUSE) {
-            *deleted = Some(Instant::now());
-            store.archive.delete(file, &self.catalog)?;
+        for (owner, records) in report.evicted {
+            tracing::warn!(?owner, records, "the audit trail is full, and records were evicted before they expired");
+            drop(self.committer.add(&self.eviction(owner, records)));
         }
-        Ok(())
+        result
+    }
+
+    /// Returns the record of an eviction, which the affected account can see.
+    fn eviction(&self, owner: Owner, records: u64) -> Record {
+        let mut record = self.event("conclave:AuditEviction");
+        let caused_by = match owner {
+            Owner::Unauthenticated => "unauthenticated".to_owned(),
+            Owner::Cluster => "cluster".to_owned(),
+            Owner::Account { account, caller } => {
+                record.account = AccountId::from_number(account);
+                format!("{caller:012}")
+            }
+        };
+        record.details = vec![
+            ("evictedRecords".to_owned(), Value::Whole(i64::try_from(records).unwrap_or(i64::MAX))),
+            ("recordsOf".to_owned(), Value::Text(caused_by)),
+        ];
+        record
+    }
+
+    /// Returns a record about the trail itself.
+    fn event(&self, action: &str) -> Record {
+        let record = Record::new((self.options.now)(), Kind::Service, action.to_owned());
+        Record { region: self.options.region.clone(), ..record }
     }
 
     /// Opens the files, or notes why they cannot be opened.
@@ -618,10 +660,7 @@ impl Inner {
 
     /// The record that so many others are missing: they were refused because nothing could be recorded, or are damaged.
     fn gap(&self, missing: u64) -> Record {
-        let mut gap = Record::new((self.options.now)(), Kind::Service, "conclave:AuditGap".to_owned());
-        gap.region.clone_from(&self.options.region);
-        gap.count = missing.max(1);
-        gap
+        Record { count: missing.max(1), ..self.event("conclave:AuditGap") }
     }
 
     fn each_after(
@@ -688,39 +727,53 @@ impl Inner {
         let store = self.store_or_why()?;
         let Some(mut finding) = Finding::begin(self.cluster.cluster(), search) else { return Ok(Page::default()) };
         let (mut reader, mut blocks) = (Reader::new(&store), HashMap::new());
-        let end = (Timestamp::from_millis(u64::MAX), Slot::Entry(Index::MAX));
-        let (mut cursor, mut has_looked) = (end, false);
+        let retained = store.retained();
+        let mut files: Vec<_> = retained.files().collect();
+        files.sort_unstable_by_key(|file| file.latest);
+        let mut cursor = (Timestamp::from_millis(u64::MAX), Slot::Entry(Index::MAX));
+        let (mut runs, mut has_looked) = (VecDeque::new(), false);
         loop {
-            let runs = self.catalog.before(cursor);
             if runs.is_empty() {
-                return Ok(finding.end(None));
+                runs = VecDeque::from(self.catalog.before(cursor));
             }
-            for (slot, facts) in runs {
-                if finding.is_complete_without(facts.latest) || has_looked && finding.is_late() {
-                    return Ok(finding.end(Some(facts.latest)));
+            // Runs and retained files are read in one order, newest first.
+            let (of_run, of_file) = (runs.front().map(|(_, facts)| facts.latest), files.last().map(|file| file.latest));
+            let Some(latest) = of_run.max(of_file) else { return Ok(finding.end(None)) };
+            if finding.is_complete_without(latest) || has_looked && finding.is_late() {
+                return Ok(finding.end(Some(latest)));
+            }
+            if let Some(file) = files.pop_if(|file| file.latest == latest) {
+                if finding.overlaps(file.earliest, file.latest) {
+                    has_looked = true;
+                    match retained.read(&store.terms.barrier, file.number) {
+                        Ok(records) => finding.look_at(records.iter()),
+                        Err(error) if is_damage(&error) => tracing::error!(%error, "a retained audit file is damaged"),
+                        Err(error) => return Err(unreadable(&error)),
+                    }
                 }
-                cursor = (facts.latest, slot);
-                let mut may_have = finding.wants(&facts);
-                if let Some((file, block)) = slot.block().filter(|_| may_have) {
-                    let with =
-                        blocks.entry(file).or_insert_with(|| store.archive.blocks_with(file, &search.attributes));
-                    may_have = *with & 1 << (block % 64) != 0;
-                }
-                if !may_have {
-                    continue;
-                }
-                has_looked = true;
-                let run = match reader.read(slot, &facts) {
-                    // It has just been moved to the archive.
-                    Ok(None) => reader.after(&self.catalog, facts.node, facts.first - 1),
-                    run => run,
-                };
-                match run {
-                    Ok(Some(run)) => finding.look(&run),
-                    Ok(None) => {}
-                    // A search goes on without what cannot be read: `audit verify` names it.
-                    Err(error) => tracing::error!(error = error_line(&error), "a part of the audit trail is left out"),
-                }
+                continue;
+            }
+            let Some((slot, facts)) = runs.pop_front() else { continue };
+            cursor = (facts.latest, slot);
+            let mut may_have = finding.wants(&facts);
+            if let Some((file, block)) = slot.block().filter(|_| may_have) {
+                let with = blocks.entry(file).or_insert_with(|| store.archive.blocks_with(file, &search.attributes));
+                may_have = *with & 1 << (block % 64) != 0;
+            }
+            if !may_have {
+                continue;
+            }
+            has_looked = true;
+            let run = match reader.read(slot, &facts) {
+                // It has just been moved to the archive.
+                Ok(None) => reader.after(&self.catalog, facts.node, facts.first - 1),
+                run => run,
+            };
+            match run {
+                Ok(Some(run)) => finding.look(&run),
+                Ok(None) => {}
+                // A search goes on without what cannot be read: `audit verify` names it.
+                Err(error) => tracing::error!(error = error_line(&error), "a part of the audit trail is left out"),
             }
         }
     }

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use types::{AccountId, Timestamp, TlsDetails};
+use types::{AccountId, ErrorCode, Timestamp, TlsDetails};
 
 /// Name of the detail that marks the record of one secret of a batch. The batch has a record of its own.
 pub const IN_BATCH: &str = "inBatch";
@@ -212,10 +212,27 @@ impl Record {
         }
     }
 
+    /// Returns whether the record may have been caused by somebody who has no credential of its account.
+    pub fn is_unauthenticated(&self) -> bool {
+        let (kind, code) = (self.actor.kind, self.failure.as_ref().map(|failure| failure.code.as_str()));
+        kind == ActorKind::Unknown || is_unauthenticated(kind == ActorKind::WebIdentity, &self.action, code)
+    }
+
     /// Name of the action without its service.
     pub fn name(&self) -> &str {
         self.action.split_once(':').map_or(&self.action, |(_, name)| name)
     }
+}
+
+/// Returns whether a record that names a caller is unauthenticated all the same. A failed sign-in names the user whose
+/// password was tried, and anybody can get a valid token from a public identity provider.
+pub(crate) fn is_unauthenticated(is_web_identity: bool, action: &str, error_code: Option<&str>) -> bool {
+    // These errors occur only after the password or the key has been accepted.
+    let is_after_proof = |code| {
+        let incomplete = [ErrorCode::MissingParameter, ErrorCode::PasswordPolicyViolation];
+        code == "AccessDenied" || incomplete.iter().any(|known| known.aws_name() == code)
+    };
+    error_code.is_some_and(|code| is_web_identity || action == "signin:ConsoleLogin" && !is_after_proof(code))
 }
 
 impl Actor {

@@ -61,10 +61,17 @@ impl Head {
 /// Appends a record as a frame. One that is too long loses members, and says so.
 pub(crate) fn push_record(frames: &mut Vec<u8>, record: &Record) {
     let start = frames.len();
-    if push_frame(frames, |bytes| encode::record(bytes, record)) > RECORD_BYTES {
+    if push_frame(frames, |bytes| encode::record(bytes, record)) <= RECORD_BYTES {
+        return;
+    }
+    // The parameters say what was changed, so they are dropped last.
+    let mut short = shortened(record);
+    frames.truncate(start);
+    if push_frame(frames, |bytes| encode::record(bytes, &short)) > RECORD_BYTES {
         frames.truncate(start);
         // The texts that are left have bounds of their own.
-        push_frame(frames, |bytes| encode::record(bytes, &shortened(record)));
+        short.parameters.clear();
+        push_frame(frames, |bytes| encode::record(bytes, &short));
     }
 }
 
@@ -80,7 +87,7 @@ pub(crate) fn push_frame(frames: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>))
 
 fn shortened(record: &Record) -> Record {
     let details = vec![("omitted".to_owned(), Value::Flag(true))];
-    let mut short = Record { parameters: Vec::new(), response: Vec::new(), details, ..record.clone() };
+    let mut short = Record { response: Vec::new(), details, ..record.clone() };
     short.resources.truncate(OBJECTS_KEPT);
     short
 }

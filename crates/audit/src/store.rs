@@ -4,6 +4,8 @@
 //! terms         the terms that everything else is sealed under, see `keys`
 //! log/          the newest runs, an entry each
 //! archive/      the older ones, see `archive`
+//! retained/     records whose archive file was evicted, see `retained`
+//! evictions     the list of evictions, see `evictions`
 //! damaged-N/    files that could not be read, and segments of the log with entries that could not
 //! ```
 
@@ -11,7 +13,7 @@ use std::fs::{self, DirBuilder, File};
 use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError, mpsc};
+use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, mpsc};
 
 use key_service::Barrier;
 use storage::log::{LogEntry, LogError, LogId, LogOptions, LogStore, SegmentLog};
@@ -20,12 +22,16 @@ use types::{NodeId, limits};
 use crate::archive::{Archive, ArchiveError};
 use crate::beginnings::{self, Unfinished};
 use crate::catalog::{Catalog, Index, Slot};
+use crate::evictions::Evictions;
 use crate::keys::{OwnTerms, TermsError};
 use crate::rescue::put_into_place;
+use crate::retained::Retained;
+use crate::retention::Retention;
 use crate::run::{Damaged, Facts, Run};
 
 pub(crate) const LOG: &str = "log";
 pub(crate) const ARCHIVE: &str = "archive";
+const RETAINED: &str = "retained";
 /// Extension of a segment of the log.
 const SEGMENT: &str = "log";
 /// Entries that are read at once.
@@ -41,6 +47,9 @@ pub(crate) struct Store {
     pub(crate) log: SegmentLog,
     pub(crate) terms: Arc<OwnTerms>,
     pub(crate) archive: Archive,
+    pub(crate) retained: RwLock<Retained>,
+    pub(crate) evictions: Evictions,
+    pub(crate) retention: Mutex<Retention>,
     /// True if the log ended before the archive does: later records than those of the archive were lost with it.
     pub(crate) has_lost_log: bool,
     /// Requests of this node that had begun before it was opened, and have no record of their end.
@@ -142,12 +151,26 @@ impl Store {
         put_into_place(dir).map_err(failed)?;
         let log = SegmentLog::open_with(&dir.join(LOG), cluster_id, node, sizes)?;
         let archive = Archive::open(&dir.join(ARCHIVE), &terms.barrier).map_err(failed)?;
+        let retained = RwLock::new(Retained::open(&dir.join(RETAINED), &terms.barrier).map_err(failed)?);
+        let evictions = Evictions::open(dir, &terms.barrier).map_err(failed)?;
         catalog.clear();
         let archived = archive.catalog(catalog);
         let has_lost_log = log.state().last.map_or(0, |last| last.index + 1) < archived;
         let (dir, aside, unfinished) = (dir.to_owned(), Mutex::default(), Unfinished::default());
-        let archiving = Mutex::default();
-        let mut store = Self { log, terms, archive, has_lost_log, unfinished, dir, archiving, aside };
+        let (archiving, retention) = (Mutex::default(), Mutex::default());
+        let mut store = Self {
+            log,
+            terms,
+            archive,
+            retained,
+            evictions,
+            retention,
+            has_lost_log,
+            unfinished,
+            dir,
+            archiving,
+            aside,
+        };
         if has_lost_log || store.first() < archived {
             // The log goes on after the archive, or a crash came before the entries there were deleted.
             store.purge(node, archived).map_err(OpenError::Read)?;
@@ -155,6 +178,11 @@ impl Store {
         store.unfinished = store.catalog_log(node, catalog)?;
         let next = store.next();
         Ok((store, next))
+    }
+
+    /// Returns the retained files. No eviction runs while the guard is held.
+    pub(crate) fn retained(&self) -> RwLockReadGuard<'_, Retained> {
+        self.retained.read().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Index of the first entry of the log, or of the next one if there is none.
@@ -293,7 +321,7 @@ pub(crate) fn sync(log: &SegmentLog) -> io::Result<()> {
 pub(crate) fn set_aside(dir: &Path) -> Result<PathBuf, OpenError> {
     let aside = new_aside(dir)?;
     let failed = |error| OpenError::Io(aside.clone(), error);
-    for name in [LOG, ARCHIVE, OwnTerms::FILE] {
+    for name in [LOG, ARCHIVE, RETAINED, Evictions::FILE, OwnTerms::FILE] {
         match fs::rename(dir.join(name), aside.join(name)) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(failed(error)),
             _ => {}

@@ -1,5 +1,6 @@
 //! The trail on disk: what it promises across reopening, damage and lost disks.
 
+mod retention;
 mod witness;
 
 use std::fs;
@@ -573,25 +574,6 @@ async fn sinks_get_all_records_but_the_damaged_ones() {
     let lost: Vec<u64> = (0..1_500).filter(|time| !times.contains(time)).collect();
     assert!(!lost.is_empty() && lost.iter().all(|time| *time < 50), "{lost:?}");
     assert!(times.is_sorted_by(|one, next| one < next), "each record comes once, in order");
-}
-
-#[tokio::test]
-async fn the_oldest_records_go_when_the_archive_has_its_size() {
-    let home = Home { log_bytes: SEGMENT_BYTES, archive_bytes: 1, ..Home::new() };
-    let trail = home.open();
-    let mut time = 0;
-    until("nothing is deleted", async || {
-        add(&trail, requests(time..time + 200)).await;
-        time += 200;
-        found(&trail, &Search { until: Timestamp::ZERO, ..all() }).await.is_empty().then_some(())
-    })
-    .await;
-    let newest = Search { limit: 50, ..all() };
-    let (kept, head) = (found(&trail, &newest).await, trail.head());
-    assert_eq!(kept[0].time.as_millis(), time - 1);
-    drop(trail);
-    let trail = home.open();
-    assert_eq!((found(&trail, &newest).await, trail.head()), (kept, head));
 }
 
 /// Brings `to` what it lacks of `from`, as peers do.

@@ -1,11 +1,12 @@
 //! The proof of a trail: its chains are followed from record to record, and compared with anchors.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use types::{NodeId, Timestamp, TrailChain, TrailFault};
 
 use crate::catalog::Catalog;
+use crate::evictions::{Evicted, Evictions};
 use crate::run::{Head, Run, frames};
 use crate::store::{Reader, Store};
 
@@ -38,16 +39,32 @@ pub(crate) fn verify(
     for anchor in anchors {
         by_node.entry(anchor.node).or_default().insert(anchor.head.sequence, *anchor);
     }
-    let known = catalog.heads();
-    known.keys().for_each(|node| _ = by_node.entry(*node).or_default());
+    let known: BTreeSet<NodeId> = catalog.heads().into_keys().chain(store.evictions.nodes()).collect();
+    known.iter().for_each(|node| _ = by_node.entry(*node).or_default());
     let mut chains = Vec::with_capacity(by_node.len());
-    for (node, anchors) in by_node.into_iter().filter(|(node, _)| *node == this || known.contains_key(node)) {
+    for (node, anchors) in by_node.into_iter().filter(|(node, _)| *node == this || known.contains(node)) {
         let mut chain = Chain { node, anchors, head: None, first: 0, anchored: (0, 0), latest: Timestamp::ZERO };
         let fault = chain.follow(store, catalog, node == this, extract)?.err();
+        // Tampering is the more important finding.
+        let fault = fault.or_else(|| eviction(&store.evictions, node));
         let last = chain.head.map_or(0, |head| head.sequence);
         chains.push(TrailChain { node, first: chain.first, last, anchors: chain.anchored.0, fault });
     }
     Ok(chains)
+}
+
+/// Reports the records that a chain has lost before the end of the retention period.
+fn eviction(evictions: &Evictions, node: NodeId) -> Option<TrailFault> {
+    if evictions.is_damaged {
+        let what = "the list of evicted records is damaged".to_owned();
+        return Some(TrailFault { sequence: 0, after: Timestamp::ZERO, what });
+    }
+    let Evicted { first, last, records, earliest_ms, .. } = evictions.of(node)?;
+    let what = format!(
+        "the trail was full, and {records} records up to record {last} were evicted before the end of the retention \
+         period; the remaining chain is intact. Raise max_bytes in [audit]"
+    );
+    Some(TrailFault { sequence: first, after: Timestamp::from_millis(earliest_ms), what })
 }
 
 struct Chain {
@@ -85,17 +102,20 @@ impl Chain {
                 }
             };
             extract(&run)?;
-            if let Err(fault) = self.take(&run) {
+            if let Err(fault) = self.take(&run, store.evictions.of(self.node)) {
                 return Ok(Err(fault));
             }
         }
     }
 
     /// Follows the next run.
-    fn take(&mut self, run: &Run) -> Result<(), TrailFault> {
+    fn take(&mut self, run: &Run, evicted: Option<Evicted>) -> Result<(), TrailFault> {
         let before = run.before();
+        let is_evicted = |from, to| evicted.is_some_and(|span| span.first <= from && from <= to && to <= span.last);
         match self.head {
             None => self.first = run.facts.first,
+            // Verification continues behind the gap, so that an eviction hides no later tampering.
+            Some(head) if is_evicted(head.sequence + 1, before.sequence) => {}
             Some(head) if head.sequence != before.sequence => {
                 return Err(self.fault(head.sequence + 1, "records are missing"));
             }

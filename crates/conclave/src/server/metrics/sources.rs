@@ -146,11 +146,13 @@ fn rotations(sheet: &Sheet, counts: RotationCounts) {
 
 /// The audit trail of the node, with the records that each sink has not taken yet.
 fn audit_trail(sheet: &Sheet, figures: TrailFigures, is_ready: bool, lags: impl Iterator<Item = (&'static str, f64)>) {
-    let TrailFigures { written, waiting, disk_bytes } = figures;
+    let TrailFigures { written, waiting, disk_bytes, evicted } = figures;
     sheet.flag("audit_ready", "Whether the audit trail takes records.", is_ready);
     sheet.counter("audit_records_total", "Audit records that this node has written since its start.", written);
     sheet.gauge("audit_waiting", "Audit records that wait for the disk.", waiting as f64);
     sheet.gauge("audit_disk_bytes", "Bytes of the files of the audit trail.", disk_bytes as f64);
+    let help = "Audit records that were evicted for lack of space and would otherwise still be kept.";
+    sheet.gauge("audit_evicted_records", help, evicted as f64);
     sheet.gauges("audit_sink_lag_records", "Audit records that a sink has not taken yet.", "sink", lags);
 }
 
@@ -186,9 +188,15 @@ mod tests {
 
     #[test]
     fn the_audit_trail_shows_what_waits() {
-        let figures = TrailFigures { written: 9, waiting: 2, disk_bytes: 512 };
-        let lines =
-            ["ready 0", "records_total 9", "waiting 2", "disk_bytes 512", "sink_lag_records{sink=\"syslog\"} 7"];
+        let figures = TrailFigures { written: 9, waiting: 2, disk_bytes: 512, evicted: 3 };
+        let lines = [
+            "ready 0",
+            "records_total 9",
+            "waiting 2",
+            "disk_bytes 512",
+            "evicted_records 3",
+            "sink_lag_records{sink=\"syslog\"} 7",
+        ];
         shown(
             |sheet| audit_trail(sheet, figures, false, [("file", 0.0), ("syslog", 7.0)].into_iter()),
             "audit_",

@@ -1,0 +1,176 @@
+//! A full trail evicts only the records of whoever fills it, and reports that.
+
+use types::AccountId;
+
+use super::*;
+use crate::examples::account;
+use crate::{Actor, ActorKind, Failure};
+
+const CAPACITY: u64 = 256 << 10;
+const ROUNDS: u64 = 8;
+/// Records of a flood in each round. Together they take three times the capacity.
+const FLOOD: u64 = 100;
+
+fn home() -> Home {
+    Home { archive_bytes: CAPACITY, ..Home::new() }
+}
+
+fn tenant() -> Option<AccountId> {
+    AccountId::from_number(7)
+}
+
+/// Returns a record that takes about 1 KiB after compression.
+fn noisy(time: u64) -> Record {
+    let noise: [u8; 1_024] = key_service::random();
+    let user_agent = noise.iter().map(|byte| char::from(b' ' + byte % 94)).collect();
+    Record { user_agent: Some(user_agent), ..read(time) }
+}
+
+fn by_tenant(time: u64) -> Record {
+    let mut record = Record { account: tenant(), ..noisy(time) };
+    record.actor.account = tenant();
+    record
+}
+
+fn failed(record: Record, code: &str) -> Record {
+    Record { failure: Some(Failure { code: code.to_owned(), message: String::new() }), ..record }
+}
+
+/// Writes one record of the victim in each round of a flood, and returns those records, newest first.
+async fn flood(trail: &NodeTrail, victim: fn(u64) -> Record, flooding: fn(u64) -> Record) -> Vec<Record> {
+    let mut kept = Vec::new();
+    for round in 0..ROUNDS {
+        let start = round * (FLOOD + 1);
+        let mut record = victim(start);
+        record.actor.name = Some("victim".to_owned());
+        kept.insert(0, record.clone());
+        add(trail, [record].into_iter().chain((start + 1..=start + FLOOD).map(flooding))).await;
+        trail.settle().await;
+    }
+    kept
+}
+
+fn of_victim() -> Search {
+    with(Attribute::Username("victim".to_owned()))
+}
+
+#[tokio::test]
+async fn floods_evict_only_their_own_records() {
+    let floods: [fn(u64) -> Record; 6] = [
+        by_tenant,
+        |time| failed(by_tenant(time), "AccessDenied"),
+        // The remaining ones are in the victim's own trail.
+        |time| failed(Record { actor: Actor::new(ActorKind::Unknown), ..noisy(time) }, "InvalidSignatureException"),
+        |time| {
+            failed(Record { action: "signin:ConsoleLogin".to_owned(), ..noisy(time) }, "UnrecognizedClientException")
+        },
+        |time| failed(Record { actor: Actor::new(ActorKind::WebIdentity), ..noisy(time) }, "AccessDenied"),
+        |time| Record { account: Some(account()), ..by_tenant(time) },
+    ];
+    for (number, flooding) in floods.into_iter().enumerate() {
+        let home = home();
+        let kept = flood(&home.open(), read, flooding).await;
+        let trail = home.open();
+        assert_eq!(found(&trail, &of_victim()).await, kept, "flood {number}");
+        let oldest = Search { until: Timestamp::from_millis(FLOOD), ..all() };
+        assert_eq!(found(&trail, &oldest).await.len(), 1, "flood {number} lost its oldest records");
+        assert_eq!(fs::read_dir(home.audit().join("retained")).unwrap().count(), 1, "small files are merged");
+    }
+}
+
+#[tokio::test]
+async fn tenant_cannot_erase_its_access_to_another_account() {
+    let home = home();
+    let trail = home.open();
+    let kept = flood(&trail, |time| Record { account: Some(account()), ..by_tenant(time) }, by_tenant).await;
+    assert_eq!(found(&trail, &of_victim()).await, kept);
+}
+
+#[tokio::test]
+async fn retained_records_keep_their_ids_and_are_paged_in_order() {
+    let home = home();
+    let trail = home.open();
+    add(&trail, [read(0)]).await;
+    let first = trail.find(&all()).await.unwrap().records.remove(0);
+    let kept = flood(&trail, read, by_tenant).await;
+    let by_id = trail.find(&with(Attribute::EventId(first.event_id.clone()))).await.unwrap();
+    assert_eq!(by_id.records, [first]);
+    let (mut search, mut paged) = (Search { limit: 3, ..of_victim() }, Vec::new());
+    loop {
+        let Page { records, next } = trail.find(&search).await.unwrap();
+        paged.extend(records.into_iter().map(|located| located.record));
+        search.before = next;
+        if next.is_none() {
+            break;
+        }
+    }
+    assert_eq!(paged, kept);
+}
+
+#[tokio::test]
+async fn retained_records_are_evicted_once_their_owner_is_the_largest() {
+    let home = home();
+    let trail = home.open();
+    flood(&trail, read, by_tenant).await;
+    for round in 10..14 {
+        add(&trail, (round * FLOOD..(round + 1) * FLOOD).map(noisy)).await;
+        trail.settle().await;
+    }
+    assert!(found(&trail, &Search { until: Timestamp::ZERO, ..all() }).await.is_empty());
+    let reads = Search { account: tenant(), ..with(Attribute::EventName("GetSecretValue".to_owned())) };
+    assert!(!found(&trail, &reads).await.is_empty(), "the tenant keeps its share");
+}
+
+#[tokio::test]
+async fn eviction_is_reported_until_the_records_would_have_expired() {
+    let mut home = home();
+    let trail = home.open();
+    // An intact file before the flood, so that the eviction leaves a gap in the chain.
+    add(&trail, [read(0)]).await;
+    trail.settle().await;
+    assert_eq!((trail.figures().evicted, only_chain(&trail, &[]).fault), (0, None));
+    flood(&trail, read, by_tenant).await;
+    let (evicted, head) = (trail.figures().evicted, trail.head().unwrap());
+    assert!(evicted >= FLOOD);
+    let events = found(&trail, &with(Attribute::EventName("AuditEviction".to_owned()))).await;
+    assert!(!events.is_empty() && events.iter().all(|event| event.account == tenant()), "{events:?}");
+    drop(trail);
+
+    let trail = home.open();
+    assert_eq!((trail.figures().evicted, trail.head()), (evicted, Some(head)));
+    let chain = only_chain(&trail, &[]);
+    assert_eq!(chain.last, head.sequence);
+    assert!(chain.fault.unwrap().what.contains(&format!("{evicted} records")));
+    let forged = Anchor { node: home.node, head: Head { hash: [1; 32], ..head }, time: Timestamp::ZERO };
+    assert!(only_chain(&trail, &[forged]).fault.unwrap().what.contains("anchored"), "tampering is still found");
+    drop(trail);
+
+    // Without capacity, expired files are deleted at once.
+    (home.now, home.archive_bytes) = (|| Timestamp::from_millis(1_000_000).plus_days(91), 0);
+    let trail = home.open();
+    trail.settle().await;
+    trail.settle().await;
+    assert_eq!((trail.figures().evicted, only_chain(&trail, &[]).fault), (0, None));
+    assert!(found(&trail, &all()).await.is_empty());
+}
+
+#[tokio::test]
+async fn damaged_eviction_list_fails_verification() {
+    let home = home();
+    flood(&home.open(), read, by_tenant).await;
+    fs::write(home.audit().join("evictions"), b"conclev1 damaged").unwrap();
+    assert!(only_chain(&home.open(), &[]).fault.is_some());
+}
+
+#[tokio::test]
+async fn sequence_numbers_are_not_reused_after_the_newest_file_is_evicted() {
+    let home = home();
+    let trail = home.open();
+    add(&trail, [read(0)]).await;
+    trail.settle().await;
+    add(&trail, (1..4 * FLOOD).map(by_tenant)).await;
+    let last = trail.head().unwrap().sequence;
+    trail.settle().await;
+    drop(trail);
+    assert!(home.open().head().unwrap().sequence > last);
+}
