@@ -1,63 +1,83 @@
-//! Requests whose senders have proved nothing. Anybody can send them without an end, so a flood of equal ones gets one
-//! record a second, with their exact number.
+//! Unauthenticated requests. Anybody can send them and choose most of their content, so the number and the size of
+//! their records are bounded for each second, by source and in total. Every request is still counted exactly.
+//!
+//! A request without a record of its own is added to the most specific summary that is available:
+//!
+//! 1. that of equal requests, if one of them had its own record;
+//! 2. that of its source, account, action and error;
+//! 3. that of its account.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::mem::take;
-use std::net::IpAddr;
 use std::sync::{Mutex, PoisonError};
 
-use audit::Record;
-use types::{Timestamp, limits};
+use audit::{Actor, ActorKind, Failure, Record};
+use tasks::Source;
+use types::{AccountId, Timestamp, limits};
 
-/// The unknown senders of the current second.
+/// Individual records a second for one source.
+const RECORDS_PER_SOURCE: usize = 50;
+/// Individual records a second for all sources.
+const RECORDS: usize = 200;
+/// Summaries a second that name a source.
+const SOURCE_SUMMARIES: usize = 100;
+/// Limit of each text that the sender chooses.
+const TEXT_BYTES: usize = 256;
+/// Action and error code of the summary of an account.
+const MIXED: (&str, &str) = ("conclave:UnauthenticatedRequests", "Unauthenticated");
+
+/// The unauthenticated requests of the current second.
 #[derive(Default)]
 pub(super) struct Strangers(Mutex<Second>);
 
 #[derive(Default)]
 struct Second {
     number: u64,
-    seen: BTreeMap<Equal, Seen>,
+    /// Individual records in total, by source, and by group of equal requests.
+    records: usize,
+    by_source: HashMap<Option<Source>, usize>,
+    by_group: HashMap<Group, u64>,
+    source_summaries: usize,
+    summaries: HashMap<Group, Record>,
 }
 
-/// Facts that equal requests have in common.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-struct Equal {
-    address: Option<IpAddr>,
+/// The fields that the requests of a summary have in common.
+#[derive(Clone, PartialEq, Eq, Hash)]
+struct Group {
+    source: Option<Source>,
+    account: Option<AccountId>,
     credential: Option<String>,
     action: String,
     code: Option<String>,
 }
 
-#[derive(Default)]
-struct Seen {
-    count: u64,
-    /// Record of all that have none of their own.
-    others: Option<Record>,
+impl Group {
+    fn of(record: &Record) -> Self {
+        let Actor { id, access_key, certificate, .. } = &record.actor;
+        Self {
+            source: record.address.map(Source::from),
+            account: record.account,
+            credential: id.as_ref().or(access_key.as_ref()).or(certificate.as_ref()).cloned(),
+            action: record.action.clone(),
+            code: record.failure.as_ref().map(|failure| failure.code.clone()),
+        }
+    }
 }
 
 impl Strangers {
     /// Takes a record, and returns those that are to be written now.
     pub(super) fn take(&self, mut record: Record) -> Vec<Record> {
+        let Record { user_agent, host, actor, .. } = &mut record;
+        for text in [user_agent, host, &mut actor.access_key, &mut actor.certificate].into_iter().flatten() {
+            text.truncate(text.floor_char_boundary(TEXT_BYTES));
+        }
         let mut second = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let mut due = second.ended(record.time);
-        let mut equal = Equal {
-            address: record.address,
-            credential: record.actor.access_key.clone().or_else(|| record.actor.certificate.clone()),
-            action: record.action.clone(),
-            code: record.failure.as_ref().map(|failure| failure.code.clone()),
-        };
-        if second.seen.len() >= limits::STRANGERS && !second.seen.contains_key(&equal) {
-            // Too many to tell apart: these are counted together.
-            (equal.address, equal.credential) = (None, None);
-            (record.address, record.actor.access_key, record.actor.certificate) = (None, None, None);
-        }
-        let seen = second.seen.entry(equal).or_default();
-        seen.count += 1;
-        if seen.count <= limits::STRANGERS_RECORDED {
+        let group = Group::of(&record);
+        if second.admit(&group) {
             due.push(record);
         } else {
-            let count = seen.others.as_ref().map_or(0, |others| others.count) + record.count;
-            seen.others = Some(Record { count, ..record });
+            second.summarize(group, record);
         }
         due
     }
@@ -69,19 +89,64 @@ impl Strangers {
 
     /// Returns all records that wait for the end of their second.
     pub(super) fn rest(&self) -> Vec<Record> {
-        let mut second = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        take(&mut second.seen).into_values().filter_map(|seen| seen.others).collect()
+        take(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner).summaries).into_values().collect()
     }
 }
 
 impl Second {
     fn ended(&mut self, now: Timestamp) -> Vec<Record> {
         let number = now.as_millis() / 1_000;
-        if self.number == number {
+        // A thread that read the clock just before the second changed must not reset the limits again.
+        if number == self.number || number + 1 == self.number {
             return Vec::new();
         }
-        self.number = number;
-        take(&mut self.seen).into_values().filter_map(|seen| seen.others).collect()
+        std::mem::replace(self, Self { number, ..Self::default() }).summaries.into_values().collect()
+    }
+
+    /// Counts an individual record, if the limits allow one.
+    fn admit(&mut self, group: &Group) -> bool {
+        let is_allowed = self.records < RECORDS
+            && self.by_source.get(&group.source).is_none_or(|records| *records < RECORDS_PER_SOURCE)
+            && self.by_group.get(group).is_none_or(|records| *records < limits::STRANGERS_RECORDED);
+        if is_allowed {
+            self.records += 1;
+            *self.by_source.entry(group.source).or_default() += 1;
+            *self.by_group.entry(group.clone()).or_default() += 1;
+        }
+        is_allowed
+    }
+
+    fn summarize(&mut self, mut group: Group, mut record: Record) {
+        if !self.by_group.contains_key(&group) {
+            record = anonymous(record);
+            group = Group::of(&record);
+            let is_new = !self.summaries.contains_key(&group);
+            if is_new && self.source_summaries >= SOURCE_SUMMARIES {
+                (record.action, record.address, record.read_only) = (MIXED.0.to_owned(), None, true);
+                record.failure = Some(Failure { code: MIXED.1.to_owned(), message: String::new() });
+                group = Group::of(&record);
+            } else {
+                self.source_summaries += usize::from(is_new);
+            }
+        }
+        let count = record.count;
+        self.summaries.entry(group).and_modify(|summary| summary.count += count).or_insert(record);
+    }
+}
+
+/// Removes what the requests of one source need not have in common.
+fn anonymous(record: Record) -> Record {
+    let Record { time, kind, action, read_only, region, account, request_id, address, failure, count, .. } = record;
+    Record {
+        read_only,
+        region,
+        account,
+        actor: Actor::new(ActorKind::Unknown),
+        request_id,
+        address,
+        failure: failure.map(|failure| Failure { message: String::new(), ..failure }),
+        count,
+        ..Record::new(time, kind, action)
     }
 }
 
@@ -107,18 +172,38 @@ mod tests {
         assert_eq!(strangers.take(refused([10, 0, 0, 1], 6_100)).len(), 1);
     }
 
-    #[test]
-    fn senders_without_number_take_a_bounded_room_and_are_all_counted() {
-        let strangers = Strangers::default();
-        let mut written = 0;
-        for number in 0..3_000_u32 {
-            let [_, _, high, low] = number.to_be_bytes();
-            written +=
-                strangers.take(refused([10, 0, high, low], 5_000)).iter().map(|record| record.count).sum::<u64>();
+    /// Returns the records of 3,000 requests within one second, which must all be counted.
+    fn flood(vary: impl Fn(u32, &mut Record)) -> Vec<Record> {
+        let (strangers, mut written) = (Strangers::default(), Vec::new());
+        for number in 0..3_000 {
+            let mut record = refused([10, 0, 0, 1], 5_000);
+            vary(number, &mut record);
+            written.extend(strangers.take(record));
         }
-        assert!(strangers.0.lock().unwrap().seen.len() <= limits::STRANGERS + 1);
-        let rest = strangers.rest();
-        assert!(rest.iter().all(|record| record.address.is_none()));
-        assert_eq!(written + rest.iter().map(|record| record.count).sum::<u64>(), 3_000);
+        written.extend(strangers.rest());
+        assert_eq!(written.iter().map(|record| record.count).sum::<u64>(), 3_000);
+        written
+    }
+
+    #[test]
+    fn invented_keys_share_the_limit_of_their_source() {
+        let written = flood(|number, record| {
+            record.actor.access_key = Some(format!("AKIA{number}"));
+            record.user_agent = Some("x".repeat(1_000));
+            record.address = Some(std::net::Ipv6Addr::from_bits((1 << 64) + u128::from(number)).into());
+        });
+        assert_eq!(written.len(), RECORDS_PER_SOURCE + 1);
+        assert_eq!(written[0].user_agent.as_ref().unwrap().len(), TEXT_BYTES);
+        let summary = written.last().unwrap();
+        assert!(summary.address.is_some() && summary.actor.access_key.is_none(), "{summary:?}");
+    }
+
+    #[test]
+    fn many_sources_share_a_global_limit() {
+        let written = flood(|number, record| {
+            record.address = Some(number.to_be_bytes().into());
+            record.action = format!("iam:Action{}", number % 300);
+        });
+        assert_eq!(written.len(), RECORDS + SOURCE_SUMMARIES + 1);
     }
 }
