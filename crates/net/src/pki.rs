@@ -203,6 +203,17 @@ pub fn key_digest(pem: &str) -> Option<KeyDigest> {
     peering::key_digest(&CertificateDer::from_pem_slice(pem.as_bytes()).ok()?)
 }
 
+/// Returns the SHA-256 fingerprint, in hexadecimal, and the subject of each readable certificate in `pem`.
+pub fn fingerprints_and_subjects(pem: &str) -> Vec<(String, String)> {
+    let describe = |pem: &String| {
+        let der = CertificateDer::from_pem_slice(pem.as_bytes()).ok()?;
+        let (_, certificate) = X509Certificate::from_der(&der).ok()?;
+        let digest = aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, &der);
+        Some((digest.as_ref().iter().map(|byte| format!("{byte:02x}")).collect(), certificate.subject().to_string()))
+    };
+    certificates(pem).unwrap_or_default().iter().filter_map(describe).collect()
+}
+
 /// Returns whether the first certificates of two texts are of one key.
 pub fn have_one_key(one: &str, other: &str) -> bool {
     key_digest(one).is_some_and(|one| key_digest(other) == Some(one))

@@ -15,7 +15,7 @@ use crate::authorize::{Action, Authorized, authorize};
 use crate::backups::BackupStatus;
 use crate::caller::{Answer, Caller};
 use crate::door::{UseCase, View, deadline};
-use crate::record::{OpenRecord, administration_by};
+use crate::record::{OpenRecord, Shown, administration_by};
 use crate::service::Service;
 use crate::shape::Constraints;
 use crate::throttle::Turn;
@@ -221,16 +221,20 @@ impl Service {
     ) -> Result<Answer<U::Output>, ApiError> {
         let mut record = self.door.open_record(U::ACTION, caller).for_administration();
         let result = self.administer_recorded::<U>(caller, input, &mut record).await;
+        if let Ok(answer) = &result {
+            record.answered(&answer.output, answer.applied_index);
+        }
         record.end(result).await
     }
 
     async fn administer_recorded<U: Administration>(
         &self,
         caller: &Caller,
-        input: U::Input,
+        mut input: U::Input,
         record: &mut OpenRecord<'_>,
     ) -> Result<Answer<U::Output>, ApiError> {
         let (_turn, view) = self.admit_operator(caller, U::WITHOUT_QUORUM, record).await?;
+        input.show_parameters(record);
         let request = U::parse(input, &view.namespace)?;
         record.subject = U::subject(&request);
         let authorized = authorize(&view, U::ACTION, &request, &mut record.decision)?;

@@ -5,6 +5,7 @@
 //!            -> Trail      the audit trail, whose records people find again
 //!                 |- actor       the caller
 //!                 |- members     the request, without what is secret or not known to be harmless
+//!                 |- resources   the objects that the request names
 //!                 |- answered    the answer, likewise
 //!                 |- batch       each secret of a batch
 //!                 |- recording   requests that never came to the door, and the cluster's own actions
@@ -23,9 +24,12 @@ mod actor;
 mod answered;
 mod batch;
 mod counts;
+mod fit;
 mod members;
 mod recording;
+mod resources;
 mod strangers;
+mod summaries;
 mod unfinished;
 
 use std::fmt;
@@ -51,6 +55,8 @@ use members::Parameters;
 pub use counts::{Counts, Totals};
 pub use recording::TurnedAway;
 pub(crate) use recording::{DeletionEvent, Recording, keep};
+#[cfg(test)]
+pub(crate) use resources::{Subject, subject};
 
 /// False in the build that `cargo xtask bench audit-cost` compares with.
 pub(crate) const IS_AUDITED: bool = !cfg!(feature = "unsafe-without-audit");
@@ -189,6 +195,9 @@ pub(crate) trait Shown: Send {
 
     /// Gives the record what it may show.
     fn show(&mut self, record: &mut OpenRecord<'_>);
+
+    /// Like [`Self::show`], for events that are named after their action.
+    fn show_parameters(&mut self, record: &mut OpenRecord<'_>);
 }
 
 impl<I: RequestInput> Shown for I {
@@ -198,6 +207,10 @@ impl<I: RequestInput> Shown for I {
 
     fn show(&mut self, record: &mut OpenRecord<'_>) {
         record.asked(I::operation(), self);
+    }
+
+    fn show_parameters(&mut self, record: &mut OpenRecord<'_>) {
+        record.keep_parameters(I::operation(), self);
     }
 }
 
@@ -273,6 +286,11 @@ impl<'a> OpenRecord<'a> {
     /// Keeps the members of the request that may be shown, before it is parsed.
     pub(crate) fn asked(&mut self, operation: &'static Operation, input: &mut dyn Input) {
         self.operation = Some(operation);
+        self.keep_parameters(operation, input);
+    }
+
+    /// Keeps the request's parameters, but leaves the event under the name of its action.
+    pub(crate) fn keep_parameters(&mut self, operation: &Operation, input: &mut dyn Input) {
         if IS_AUDITED {
             self.parameters = Parameters::of(operation.request, input);
         }
@@ -418,6 +436,10 @@ impl<'a> OpenRecord<'a> {
         let mut record = self.record(failure);
         if self.principal.is_none() && self.federation.is_none() {
             record.parameters.clear();
+        } else {
+            resources::add(&mut record, self.action.name());
+        }
+        if record.is_unauthenticated() {
             if self.beginning.is_some() {
                 trail.withdraw(&record.request_id);
             }

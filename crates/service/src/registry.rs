@@ -18,6 +18,7 @@ use crate::authorize::{Action, Authorized, CurrentValue, Object, SecretObject, T
 use crate::caller::{Answer, Caller};
 use crate::cluster::no_resource;
 use crate::door::{Door, Plan, Read, UseCase, View, Write};
+use crate::record::Shown;
 use crate::replicated::Replicated;
 use crate::rotation_functions::Function;
 use crate::rotations::SecretStore;
@@ -187,6 +188,7 @@ pub(crate) async fn try_rotator<R: Replicated + 'static>(
     secret_id: Option<String>,
 ) -> Result<Result<(), String>, ApiError> {
     let mut record = door.open_record(Action::TestRotator, caller);
+    TestRotatorInput { name: Some(name.to_owned()), secret_id: secret_id.clone() }.show(&mut record);
     let result = async {
         let _turn = door.enter(caller)?;
         let view = door.view_past_barrier(caller, &mut record).await?;

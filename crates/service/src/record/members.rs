@@ -5,6 +5,8 @@ use audit::{Record, Value};
 use types::limits;
 
 use super::answered::{DATE, dated};
+use super::fit::{fit, size};
+use super::summaries::summary;
 
 /// Members by their names in CloudTrail.
 pub(super) type Members = Vec<(String, Value)>;
@@ -13,20 +15,23 @@ pub(super) type Members = Vec<(String, Value)>;
 #[derive(Default)]
 pub(super) struct Parameters {
     members: Members,
-    /// Bytes of all texts, those that were too many too.
+    /// Size of the members as they were sent.
     bytes: usize,
 }
 
 impl Parameters {
     /// Copies the members out of an input.
     pub(super) fn of(message: &Message, input: &mut dyn Input) -> Self {
-        let mut parameters = Self::default();
-        parameters.members = parameters.members(message, input);
-        parameters
+        let mut members = members(message, input);
+        let bytes = size(&members);
+        if bytes > limits::PARAMETERS_BYTES {
+            fit(&mut members, limits::PARAMETERS_BYTES);
+        }
+        Self { members, bytes }
     }
 
-    /// Moves the members into a record, unless the record has them already. Of a request that has too many, only that
-    /// is told: in CloudTrail's words, and sooner if the request was refused, since callers may send anything.
+    /// Moves the members into a record, unless the record has them already. Oversized ones are shortened and marked.
+    /// A refused request has a smaller limit, since callers may send anything.
     pub(super) fn show(&mut self, record: &mut Record, is_refused: bool) {
         let most = if is_refused { limits::REFUSED_PARAMETERS_BYTES } else { limits::PARAMETERS_BYTES };
         if self.bytes <= most {
@@ -35,57 +40,49 @@ impl Parameters {
             }
             return;
         }
-        let size = i64::try_from(self.bytes).unwrap_or(i64::MAX);
-        record.parameters = vec![
-            ("omitted".to_owned(), Value::Flag(true)),
-            ("originalSize".to_owned(), Value::Whole(size)),
-            ("reason".to_owned(), Value::Text("requestParameters too large".to_owned())),
-        ];
-    }
-
-    fn members(&mut self, message: &Message, input: &mut dyn Input) -> Members {
-        let mut members = Vec::new();
-        for (place, field) in message.fields.iter().enumerate() {
-            let Some(name) = field.recorded else { continue };
-            let value = input.slot(place).and_then(|slot| self.value(field.message, slot));
-            members.extend(value.map(|value| (name.to_owned(), value)));
+        record.parameters.clone_from(&self.members);
+        if is_refused {
+            fit(&mut record.parameters, most);
         }
-        members
+        record.parameters.extend([
+            ("truncated".to_owned(), Value::Flag(true)),
+            ("originalSize".to_owned(), Value::Whole(i64::try_from(self.bytes).unwrap_or(i64::MAX))),
+        ]);
     }
+}
 
-    fn value(&mut self, message: Option<&Message>, slot: Slot<'_>) -> Option<Value> {
-        match slot {
-            Slot::Text(text) => text.as_deref().map(|text| self.text(text)),
-            Slot::Flag(flag) => flag.map(Value::Flag),
-            Slot::Whole(number) => number.map(Value::Whole),
-            Slot::Number(number) => number.map(|number| Value::Text(number.to_string())),
-            Slot::Moment(moment) => moment.and_then(|moment| dated(moment, DATE)).map(Value::Text),
-            Slot::Texts(texts) => {
-                texts.as_ref().map(|texts| Value::List(texts.iter().map(|text| self.text(text)).collect()))
-            }
-            Slot::Map(pairs) => pairs.as_ref().map(|pairs| {
-                Value::Map(pairs.iter().map(|(key, value)| (self.copied(key), self.text(value))).collect())
-            }),
-            Slot::One(structure) if structure.is_some() => Some(Value::Map(self.members(message?, structure.fill()))),
-            Slot::Many(structures) if structures.is_some() => {
-                let (message, mut entries) = (message?, Vec::new());
-                structures.each(&mut |entry| entries.push(Value::Map(self.members(message, entry))));
-                Some(Value::List(entries))
-            }
-            // No secret and no bytes ever, whatever the list says.
-            Slot::Secret(_) | Slot::Blob(_) | Slot::Numbers(_) | Slot::One(_) | Slot::Many(_) => None,
+fn members(message: &Message, input: &mut dyn Input) -> Members {
+    let mut members = Vec::new();
+    for (place, field) in message.fields.iter().enumerate() {
+        let member = match (field.recorded, input.slot(place)) {
+            (Some(name), Some(slot)) => value(field.message, slot).map(|value| (name, value)),
+            (None, Some(Slot::Text(Some(text)))) => summary(field.name, text),
+            _ => None,
+        };
+        members.extend(member.map(|(name, value)| (name.to_owned(), value)));
+    }
+    members
+}
+
+fn value(message: Option<&Message>, slot: Slot<'_>) -> Option<Value> {
+    match slot {
+        Slot::Text(text) => text.clone().map(Value::Text),
+        Slot::Flag(flag) => flag.map(Value::Flag),
+        Slot::Whole(number) => number.map(Value::Whole),
+        Slot::Number(number) => number.map(|number| Value::Text(number.to_string())),
+        Slot::Moment(moment) => moment.and_then(|moment| dated(moment, DATE)).map(Value::Text),
+        Slot::Texts(texts) => texts.as_ref().map(|texts| Value::List(texts.iter().cloned().map(Value::Text).collect())),
+        Slot::Map(pairs) => pairs.as_ref().map(|pairs| {
+            Value::Map(pairs.iter().map(|(key, value)| (key.clone(), Value::Text(value.clone()))).collect())
+        }),
+        Slot::One(structure) if structure.is_some() => Some(Value::Map(members(message?, structure.fill()))),
+        Slot::Many(structures) if structures.is_some() => {
+            let (message, mut entries) = (message?, Vec::new());
+            structures.each(&mut |entry| entries.push(Value::Map(members(message, entry))));
+            Some(Value::List(entries))
         }
-    }
-
-    fn text(&mut self, text: &str) -> Value {
-        Value::Text(self.copied(text))
-    }
-
-    /// Copies a text, while there is room.
-    fn copied(&mut self, text: &str) -> String {
-        // Entries without texts take room too.
-        self.bytes = self.bytes.saturating_add(text.len() + 1);
-        if self.bytes <= limits::PARAMETERS_BYTES { text.to_owned() } else { String::new() }
+        // No secret and no bytes ever, whatever the list says.
+        Slot::Secret(_) | Slot::Blob(_) | Slot::Numbers(_) | Slot::One(_) | Slot::Many(_) => None,
     }
 }
 
@@ -145,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn structures_are_shown_and_requests_that_are_too_large_are_not() {
+    fn structures_are_shown_and_oversized_requests_are_truncated() {
         let tagged = |value: &str| TagResourceInput {
             secret_id: Some("db".to_owned()),
             tags: Some(vec![TagInput { key: Some("team".to_owned()), value: Some(value.to_owned()) }]),
@@ -154,9 +151,12 @@ mod tests {
         assert!(shown(tagged("a"), false).contains(&("tags".to_owned(), Value::List(vec![tag]))));
 
         let long = "v".repeat(limits::REFUSED_PARAMETERS_BYTES);
-        let is_omitted = |members: Members| members[0] == ("omitted".to_owned(), Value::Flag(true));
-        assert!(is_omitted(shown(tagged(&long), true)) && !is_omitted(shown(tagged(&long), false)));
-        assert!(is_omitted(shown(tagged(&"v".repeat(limits::PARAMETERS_BYTES)), false)));
+        let is_truncated = |members: Members| {
+            assert_eq!(members[0], ("secretId".to_owned(), text("db")));
+            members.contains(&("truncated".to_owned(), Value::Flag(true)))
+        };
+        assert!(is_truncated(shown(tagged(&long), true)) && !is_truncated(shown(tagged(&long), false)));
+        assert!(is_truncated(shown(tagged(&"v".repeat(limits::PARAMETERS_BYTES)), false)));
     }
 
     const CANARY: &str = "canary";

@@ -1,0 +1,217 @@
+//! The resources that a record names.
+//!
+//! The authorizer reports the one object that policies were evaluated on. Administrative actions have none, a request
+//! may fail before authorization, and some operations change several objects. All of those are derived here from the
+//! recorded parameters, so no use case has to remember it.
+//!
+//! A test runs every operation through [`add`]. It fails for one whose record names nothing, unless
+//! [`Subject::Nothing`] is declared for it.
+
+use audit::{Record, Resource, Value};
+
+use super::{SECRET, shortened};
+
+/// Bytes of names that are added to one record. The parameters have the rest.
+const ADDED_BYTES: usize = 4_096;
+/// Detail of a record whose request was authorized against `*`, and not against its first resource.
+const POLICY_RESOURCE: &str = "policyResource";
+
+const KEY: &str = "AWS::KMS::Key";
+const POLICY: &str = "AWS::IAM::Policy";
+const ALARM: &str = "AWS::CloudWatch::Alarm";
+const TOPIC: &str = "AWS::SNS::Topic";
+const ROLE: &str = "AWS::IAM::Role";
+const MFA_DEVICE: &str = "AWS::IAM::MFADevice";
+const PROVIDER: &str = "AWS::IAM::OIDCProvider";
+const OTHER: &str = "Conclave::Object";
+
+/// Parameters that name a resource in every operation, with the type that it has unless it is given as an ARN.
+const PARAMETERS: &[(&str, &str)] = &[
+    ("secretId", SECRET),
+    ("aliasName", "AWS::KMS::Alias"),
+    ("keyId", KEY),
+    ("targetKeyId", KEY),
+    ("destinationKeyId", KEY),
+    ("groupName", "AWS::IAM::Group"),
+    ("userName", "AWS::IAM::User"),
+    ("roleName", ROLE),
+    ("roleArn", ROLE),
+    ("policyArn", POLICY),
+    ("permissionsBoundary", POLICY),
+    ("policySourceArn", OTHER),
+    ("principalArn", OTHER),
+    ("accessKeyId", "AWS::IAM::AccessKey"),
+    ("serialNumber", MFA_DEVICE),
+    ("virtualMFADeviceName", MFA_DEVICE),
+    ("openIDConnectProviderArn", PROVIDER),
+    ("certificateUri", "Conclave::CertificateBinding"),
+    ("alarmName", ALARM),
+    ("alarmNames", ALARM),
+    ("namespace", "AWS::CloudWatch::Namespace"),
+    ("topicArn", TOPIC),
+    ("targetArn", TOPIC),
+    ("subscriptionArn", TOPIC),
+    ("resourceArn", OTHER),
+    ("resourceARN", OTHER),
+    ("logGroupName", "AWS::Logs::LogGroup"),
+    ("logGroupIdentifier", "AWS::Logs::LogGroup"),
+    ("filterName", "AWS::Logs::MetricFilter"),
+];
+
+/// The resource of an action, where [`PARAMETERS`] does not determine it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Subject {
+    /// A resource of this type, which this parameter names.
+    Parameter(&'static str, &'static str),
+    /// A part of the cluster, `arn:aws:conclave:::KIND`. The parameter at this path, if present, adds `/NAME`.
+    Cluster(&'static str, &'static [&'static str]),
+    /// The caller, unless the request names another identity.
+    Caller,
+    /// No resource: the action lists a collection, computes something, or failed to create an unnamed object.
+    Nothing,
+}
+
+/// Returns the declaration for an action, given as `service:Name`.
+pub(crate) fn subject(action: &str) -> Option<Subject> {
+    use Subject::{Caller, Cluster, Nothing, Parameter};
+    Some(match action.split_once(':')? {
+        ("secretsmanager", "CreateSecret") => Parameter(SECRET, "name"),
+        ("secretsmanager", "BatchGetSecretValue") => Parameter(SECRET, "secretIdList"),
+        ("iam", "CreatePolicy") => Parameter(POLICY, "policyName"),
+        ("iam", "CreateOpenIDConnectProvider") => Parameter(PROVIDER, "url"),
+        ("kms", "ListRetirableGrants") => Parameter(OTHER, "retiringPrincipal"),
+        ("sns", "CreateTopic") => Parameter(TOPIC, "name"),
+
+        ("conclave", "AddNode" | "RemoveNode" | "TransferLeader") => Cluster("node", &["id"]),
+        ("conclave", "SetAuthority" | "DropAuthority") => Cluster("authority", &["authority"]),
+        ("conclave", "SetClientAuthority") => Cluster("client-ca", &["certificate", "sha256Fingerprint"]),
+        ("conclave", "ChangeKeyring" | "VerifyProviders") => Cluster("keyring", &[]),
+        ("conclave", "CreateBackup" | "DescribeBackups" | "RewrapBackup") => Cluster("backups", &[]),
+        ("conclave", "SetBackupSchedule" | "RemoveBackupSchedule") => Cluster("backup-schedule", &[]),
+        ("conclave", "SetQuota") => Cluster("quota", &["name"]),
+        ("conclave", "CreateAccount" | "CloseAccount" | "ReopenAccount") => Cluster("account", &["accountId"]),
+        ("conclave", "CreateRotator") => Cluster("rotator", &["rotator", "name"]),
+        ("conclave", "DeleteRotator" | "TestRotator") => Cluster("rotator", &["name"]),
+        (
+            "conclave",
+            "DescribeCluster" | "CheckpointCluster" | "CompactCluster" | "DigestCluster" | "SealCluster"
+            | "ResumeCluster" | "HoldUpgrade" | "FinalizeUpgrade" | "RevertUpgrade" | "DescribeShredding",
+        ) => Cluster("cluster", &[]),
+        ("conclave", "DescribeAuditTrail") | ("cloudtrail", _) => Cluster("audit-trail", &[]),
+
+        (
+            "iam",
+            "GetUser" | "ChangePassword" | "CreateAccessKey" | "ListAccessKeys" | "ListMFADevices"
+            | "CreateLoginProfile" | "GetLoginProfile" | "DeleteLoginProfile",
+        )
+        | ("sts", "GetCallerIdentity" | "GetSessionToken")
+        | ("signin", _) => Caller,
+
+        ("secretsmanager", "ListSecrets" | "GetRandomPassword")
+        | ("kms", "CreateKey" | "ListKeys" | "GenerateRandom")
+        | (
+            "iam",
+            "ListUsers"
+            | "ListGroups"
+            | "ListRoles"
+            | "ListPolicies"
+            | "ListCertificateBindings"
+            | "ListVirtualMFADevices"
+            | "ListOpenIDConnectProviders"
+            | "GetAccountSummary"
+            | "GetContextKeysForCustomPolicy"
+            | "SimulateCustomPolicy",
+        )
+        | ("cloudwatch", "GetMetricData")
+        | ("sns", "ListTopics" | "ListSubscriptions")
+        | ("logs", "DescribeLogGroups" | "TestMetricFilter")
+        | ("conclave", "ListAccounts" | "ListQuotas" | "ListRotators" | "DescribeUsage" | "PreviewSchedule") => Nothing,
+        _ => return None,
+    })
+}
+
+/// Adds the resources that the authorizer has not reported.
+pub(super) fn add(record: &mut Record, action: &str) {
+    let authorized = record.resources.len();
+    // Frequent reads end here. Each secret of a successful batch has a record of its own.
+    let is_batch = record.failure.is_none() && record.name() == "BatchGetSecretValue";
+    if is_batch || authorized > 0 && record.read_only {
+        return;
+    }
+    let subject = subject(action);
+    let (mut found, mut bytes) = (Vec::new(), 0);
+    let declared = match subject {
+        Some(Subject::Parameter(kind, parameter)) => Some((parameter, kind)),
+        Some(Subject::Cluster(kind, path)) => {
+            // The ID of a new account is in the response only.
+            let name = text_at(&record.parameters, path).or_else(|| text_at(&record.response, path));
+            found.push(of_cluster(kind, name));
+            None
+        }
+        _ => None,
+    };
+    for (parameter, kind) in declared.iter().chain(PARAMETERS) {
+        let values = match field(&record.parameters, parameter) {
+            Some(Value::List(values)) => values.as_slice(),
+            // The authorizer has resolved this very name.
+            Some(_) if record.resources.iter().any(|known| known.kind == *kind) => &[],
+            Some(value) => std::slice::from_ref(value),
+            None => &[],
+        };
+        for value in values {
+            let Value::Text(text) = value else { continue };
+            if !text.is_empty() && bytes < ADDED_BYTES {
+                bytes += text.len() + kind.len();
+                found.push(named(kind, shortened(text)));
+            }
+        }
+    }
+    // An IAM request that failed before authorization may have named somebody else in parameters that were not read.
+    let is_understood = record.decision.is_some() || record.failure.is_none() || !action.starts_with("iam:");
+    if subject == Some(Subject::Caller) && authorized == 0 && found.is_empty() && is_understood {
+        found.extend(record.actor.arn.clone().map(Resource::of_arn));
+    }
+    for mut resource in found {
+        // The owner of a resource gets a copy of the record, so a caller must not be able to name any owner.
+        resource.account = resource.account.filter(|owner| Some(*owner) == record.actor.account);
+        let is_same =
+            |known: &Resource| known.arn == resource.arn || known.kind == resource.kind && known.name == resource.name;
+        if !record.resources.iter().any(is_same) {
+            record.resources.push(resource);
+        }
+    }
+    if authorized == 0 && !record.resources.is_empty() && record.decision.is_some() {
+        record.details.push((POLICY_RESOURCE.to_owned(), Value::Text("*".to_owned())));
+    }
+}
+
+fn named(kind: &str, text: String) -> Resource {
+    if text.starts_with("arn:") {
+        return Resource::of_arn(text);
+    }
+    Resource { kind: kind.to_owned(), name: Some(text.clone()), arn: text, account: None }
+}
+
+fn of_cluster(kind: &str, name: Option<String>) -> Resource {
+    let path = name.as_ref().map_or_else(|| kind.to_owned(), |name| format!("{kind}/{name}"));
+    Resource {
+        kind: format!("Conclave::{kind}"),
+        arn: format!("arn:aws:conclave:::{path}"),
+        name: name.or(Some(path)),
+        account: None,
+    }
+}
+
+fn field<'a>(members: &'a [(String, Value)], name: &str) -> Option<&'a Value> {
+    members.iter().find(|(known, _)| known == name).map(|(_, value)| value)
+}
+
+fn text_at(members: &[(String, Value)], path: &[&str]) -> Option<String> {
+    let (first, rest) = path.split_first()?;
+    match field(members, first)? {
+        Value::Map(members) => text_at(members, rest),
+        Value::Text(text) => Some(shortened(text)),
+        Value::Whole(number) => Some(number.to_string()),
+        Value::Flag(_) | Value::List(_) => None,
+    }
+}

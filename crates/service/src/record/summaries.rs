@@ -1,0 +1,71 @@
+//! Summaries of request fields that a record must identify but cannot show: URLs may contain tokens, and
+//! certificates and key sets are long.
+
+use audit::Value;
+use aws_lc_rs::digest::{SHA256, digest};
+
+use super::shortened;
+
+/// Limit of a PEM text that is parsed.
+const CERTIFICATES_BYTES: usize = 64 << 10;
+
+/// Returns the parameter that stands in a record for a text field, if the field has a summary.
+pub(super) fn summary(field: &str, text: &str) -> Option<(&'static str, Value)> {
+    match field {
+        "Endpoint" => Some(("endpointHost", host(text).or_else(|| mail_domain(text))?)),
+        "LambdaUrl" => Some(("lambdaHost", host(text)?)),
+        "GrpcUrl" => Some(("grpcHost", host(text)?)),
+        "KeysUrl" => Some(("keysHost", host(text)?)),
+        "Server" => Some(("serverHost", host(text)?)),
+        "TokenIssuer" => Some(("tokenIssuerHost", host(text)?)),
+        "Certificate" => Some(("certificate", certificates(text)?.into_iter().next()?)),
+        "Authorities" | "Ca" | "CertificateAuthorities" => Some(("authorities", Value::List(certificates(text)?))),
+        "Keys" => {
+            let hex = digest(&SHA256, text.as_bytes()).as_ref().iter().map(|byte| format!("{byte:02x}")).collect();
+            Some(("keysSha256", Value::Text(hex)))
+        }
+        _ => None,
+    }
+}
+
+/// Returns the host and port of a URL, without credentials, path and query.
+fn host(url: &str) -> Option<Value> {
+    let uri = url.parse::<http::Uri>().ok().filter(|uri| uri.scheme().is_some())?;
+    let port = uri.port_u16().map(|port| format!(":{port}")).unwrap_or_default();
+    Some(Value::Text(shortened(uri.host()?) + &port))
+}
+
+fn mail_domain(address: &str) -> Option<Value> {
+    let (_, domain) = address.rsplit_once('@').filter(|_| !address.contains(['/', ':', '?']))?;
+    Some(Value::Text(shortened(domain)))
+}
+
+fn certificates(pem: &str) -> Option<Vec<Value>> {
+    let describe = |(fingerprint, subject): (String, String)| {
+        let fields = [("sha256Fingerprint", fingerprint), ("subject", shortened(&subject))];
+        Value::Map(fields.map(|(name, text)| (name.to_owned(), Value::Text(text))).into())
+    };
+    // This runs before authorization, so the work has to be small.
+    let is_acceptable = pem.len() <= CERTIFICATES_BYTES;
+    is_acceptable.then(|| net::pki::fingerprints_and_subjects(pem).into_iter().map(describe).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn endpoint_is_reduced_to_its_host() {
+        for (endpoint, expected) in [
+            ("https://user:token@hooks.example:8443/token?key=token", Some("hooks.example:8443")),
+            ("https://[::1]/token", Some("[::1]")),
+            ("oncall@example.com", Some("example.com")),
+            ("hooks.example/a@token", None),
+            ("https://bad host/a@token", None),
+            ("token", None),
+        ] {
+            let expected = expected.map(|host| ("endpointHost", Value::Text(host.to_owned())));
+            assert_eq!(summary("Endpoint", endpoint), expected, "{endpoint}");
+        }
+    }
+}
