@@ -1,1 +1,152 @@
+//! The audit trail and its commands name the real caller and the resource.
 
+use bytes::Bytes;
+use http_body_util::{BodyExt, Full};
+use proto::identity::v1::BindCertificateRequest;
+use proto::identity::v1::identity_client::IdentityClient;
+use protox::prost_reflect::{Kind, MessageDescriptor, MethodDescriptor};
+use serde_json::{Value, json};
+use testkit::Cluster;
+use testkit::provision::source_root;
+use tonic::body::Body;
+use tonic::client::GrpcService;
+use tonic::transport::Channel;
+
+/// Packages that are not served on the client port.
+const INTERNAL: [&str; 4] = ["raft", "rotator", "storage", "trail"];
+/// A text that is a valid name and a valid password.
+const TEXT: &str = "Example-name-1234";
+
+fn json_of(cluster: &Cluster, arguments: &[&str]) -> Value {
+    cluster.conclave(arguments).args(["--output", "json"]).run().unwrap().json().unwrap()
+}
+
+/// Returns every method that `proto/` declares for clients.
+fn methods() -> Vec<MethodDescriptor> {
+    let root = source_root().join("proto");
+    let mut compiler = protox::Compiler::new([&root]).unwrap();
+    for package in std::fs::read_dir(root.join("conclave")).unwrap().map(Result::unwrap) {
+        if !INTERNAL.iter().any(|name| package.file_name() == *name) {
+            let files = std::fs::read_dir(package.path().join("v1")).unwrap().map(|file| file.unwrap().path());
+            compiler.open_files(files).unwrap();
+        }
+    }
+    compiler.descriptor_pool().services().flat_map(|service| service.methods().collect::<Vec<_>>()).collect()
+}
+
+fn varint(bytes: &mut Vec<u8>, mut number: u64) {
+    while number >= 0x80 {
+        bytes.push(number.to_le_bytes()[0] | 0x80);
+        number >>= 7;
+    }
+    bytes.push(number.to_le_bytes()[0]);
+}
+
+/// Encodes a message in which every text and integer is set, and the first field of each `oneof`.
+fn example(message: &MessageDescriptor) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    for field in message.fields() {
+        if field.containing_oneof().is_some_and(|oneof| oneof.fields().next().as_ref() != Some(&field)) {
+            continue;
+        }
+        let tag = u64::from(field.number()) << 3;
+        let content = match field.kind() {
+            Kind::String => TEXT.as_bytes().to_vec(),
+            Kind::Message(inner) => example(&inner),
+            Kind::Int32 | Kind::Int64 | Kind::Uint32 | Kind::Uint64 => {
+                varint(&mut bytes, tag);
+                varint(&mut bytes, 7);
+                continue;
+            }
+            _ => continue,
+        };
+        varint(&mut bytes, tag | 2);
+        varint(&mut bytes, content.len() as u64);
+        bytes.extend(content);
+    }
+    bytes
+}
+
+async fn call(channel: &mut Channel, method: &MethodDescriptor) {
+    let message = example(&method.input());
+    let frame = [&[0], u32::try_from(message.len()).unwrap().to_be_bytes().as_slice(), &message].concat();
+    let url = format!("https://localhost/{}/{}", method.parent_service().full_name(), method.name());
+    let request = http::Request::post(url).header("content-type", "application/grpc").header("te", "trailers");
+    let request = request.body(Body::new(Full::new(Bytes::from(frame)))).unwrap();
+    std::future::poll_fn(|context| GrpcService::<Body>::poll_ready(channel, context)).await.unwrap();
+    GrpcService::call(channel, request).await.unwrap().into_body().collect().await.unwrap();
+}
+
+/// A test in `service` checks the declarations of all operations. This one checks that each way through the request
+/// pipeline really hands its input to the record.
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_refused_change_names_its_resource_and_caller() {
+    let (cluster, uri) = (Cluster::start(1).unwrap(), "spiffe://example/powerless");
+    cluster.signed(1).unwrap().iam("CreateUser", &[("UserName", "powerless")]).await.unwrap();
+    let binding = BindCertificateRequest {
+        certificate_uri: uri.to_owned(),
+        user_name: Some("powerless".to_owned()),
+        ..Default::default()
+    };
+    IdentityClient::new(cluster.channel(1).unwrap()).bind_certificate(binding).await.unwrap();
+    let (mut channel, mut methods) = (cluster.channel_by(1, uri).unwrap(), methods());
+    // A watch needs no permission to begin, and never ends.
+    methods.retain(|method| method.name() != "WatchSecrets");
+    for method in &methods {
+        call(&mut channel, method).await;
+    }
+
+    let found = json_of(&cluster, &["audit", "lookup", "--user", "powerless", "--max-items", "1000"]);
+    let events = found["events"].as_array().unwrap();
+    // Unseal and AssumeRoleWithWebIdentity have no authenticated caller.
+    assert!(events.len() >= methods.len() - 2, "{} events of {} methods", events.len(), methods.len());
+    // A key has no name before it exists.
+    let changes = events.iter().filter(|event| event["readOnly"] == false && event["eventName"] != "CreateKey");
+    let unnamed: Vec<_> = changes.filter(|event| event["resources"][0]["ARN"].is_null()).collect();
+    assert!(unnamed.is_empty(), "{unnamed:#?}");
+    let removal = events.iter().find(|event| event["eventName"] == "RemoveNode").unwrap();
+    assert_eq!(removal["errorCode"], "AccessDenied");
+    assert_eq!(removal["resources"][0]["ARN"], "arn:aws:conclave:::node/7");
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn commands_show_the_role_of_a_session_and_say_when_they_stop() {
+    let cluster = Cluster::start(1).unwrap();
+    let root = cluster.signed(1).unwrap();
+    cluster.conclave(["secret", "create", "db"]).stdin("value").run().unwrap().success().unwrap();
+    let allow_all = json!({"Statement": {"Effect": "Allow", "Action": "*", "Resource": "*"}}).to_string();
+    let user = root.iam("CreateUser", &[("UserName", "anna")]).await.unwrap();
+    let principal = json!({"AWS": user.element("Arn").unwrap()});
+    let trust =
+        json!({"Statement": {"Effect": "Allow", "Action": "sts:AssumeRole", "Principal": principal}}).to_string();
+    let role = root.iam("CreateRole", &[("RoleName", "ci"), ("AssumeRolePolicyDocument", &trust)]).await.unwrap();
+    root.iam("PutRolePolicy", &[("RoleName", "ci"), ("PolicyName", "all"), ("PolicyDocument", &allow_all)])
+        .await
+        .unwrap();
+    let key = root.iam("CreateAccessKey", &[("UserName", "anna")]).await.unwrap();
+    let anna = root.with_key(key.element("AccessKeyId").unwrap(), key.element("SecretAccessKey").unwrap());
+    let assume = [("RoleArn", role.element("Arn").unwrap()), ("RoleSessionName", "root")];
+    let session = anna.sts("AssumeRole", &assume).await.unwrap();
+    let [id, secret, token] =
+        ["AccessKeyId", "SecretAccessKey", "SessionToken"].map(|name| session.element(name).unwrap());
+    let reader = root.in_session(id, secret, token);
+    for _ in 0..2 {
+        reader.call("GetSecretValue", &json!({"SecretId": "db"})).await.unwrap();
+    }
+
+    let access = json_of(&cluster, &["secret", "access", "db"]);
+    assert_eq!(
+        (&access["readers"][0]["name"], &access["complete"]),
+        (&json!("role/ci/root"), &json!(true)),
+        "{access}"
+    );
+    assert_eq!(json_of(&cluster, &["secret", "access", "db", "--since", "91d"])["complete"], false);
+    for (most, stops_early) in [("1", true), ("2", false)] {
+        let lookup =
+            cluster.conclave(["audit", "lookup", "--event", "GetSecretValue", "--max-items", most]).run().unwrap();
+        assert!(lookup.stdout.contains("role/ci/root"), "{}", lookup.stdout);
+        assert_eq!(lookup.stderr.contains("--max-items"), stops_early, "{}", lookup.stderr);
+    }
+}

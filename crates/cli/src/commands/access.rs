@@ -7,14 +7,14 @@ use client::audit::Event;
 use client::{Client, ListSecrets};
 use serde_json::json;
 
-use super::audit::{each, members, who};
+use super::audit::{covers, each, members, who};
 use super::secret::{date, date_of_second};
 use crate::arguments::EventArgs;
 use crate::output::{Output, Table};
 use crate::stdio;
 
-/// Reads that are looked at, the newest ones.
-const READS: usize = 100_000;
+/// Shown for a read whose record does not name the version.
+const UNKNOWN_VERSION: &str = "-";
 
 /// The reads of one caller.
 struct Reader {
@@ -29,28 +29,24 @@ struct Reader {
 /// told apart, because a change of the old password would shut it out.
 pub(super) async fn access(client: &Client, secret_id: &str, since: Duration, output: Output) -> anyhow::Result<()> {
     let described = client.describe_secret(secret_id).await?;
-    let asked = EventArgs {
-        event: Some("GetSecretValue".to_owned()),
-        resource: Some(described.arn.clone()),
+    let events = |event: &str, resource: &str| EventArgs {
+        event: Some(event.to_owned()),
+        resource: Some(resource.to_owned()),
         since: Some(since),
         ..EventArgs::default()
     };
-    let mut readers = BTreeMap::<String, Reader>::new();
-    // The newest read comes first.
-    let count = |event: Event| {
-        let members = members(&event);
-        let Some(version_id) = members["additionalEventData"]["versionId"].as_str() else { return };
-        let arn = members["userIdentity"]["arn"].as_str().map(str::to_owned);
-        let name = who(&event, &members);
-        let reader = readers.entry(arn.unwrap_or_else(|| name.clone())).or_insert_with(|| Reader {
-            name,
-            version_id: version_id.to_owned(),
-            last_read: members["eventTime"].as_str().unwrap_or_default().to_owned(),
-            reads: 0,
-        });
-        reader.reads += members["additionalEventData"]["count"].as_u64().unwrap_or(1);
+    let mut readers = BTreeMap::new();
+    each(client, &events("GetSecretValue", &described.arn), |event| count(&mut readers, &event)).await?;
+    // A backup may hold the secret under an earlier ARN, which differs in its random suffix.
+    let stem = described.arn.rsplit_once('-').map_or(described.arn.as_str(), |(stem, _)| stem);
+    let recovered = |event: Event| {
+        let is_source = |name: &str| name.starts_with(stem) || name == described.name;
+        if event.resources.first().is_some_and(|source| is_source(&source.resource_name)) {
+            count(&mut readers, &event);
+        }
     };
-    each(client, &asked, READS, count).await?;
+    each(client, &events("RecoverSecret", &described.name), recovered).await?;
+    let complete = covers(client, since).await?;
     let is_held = |labels: &[String]| labels.iter().any(|label| label == "AWSCURRENT");
     let current = described.version_ids_to_stages.iter().find(|(_, labels)| is_held(labels)).map(|(id, _)| id);
     let mut readers: Vec<(String, Reader)> = readers.into_iter().collect();
@@ -67,7 +63,11 @@ pub(super) async fn access(client: &Client, secret_id: &str, since: Duration, ou
         })
     });
     let cells = |(_, reader): &(String, Reader)| {
-        let version = if is_current(reader) { "current" } else { "old" };
+        let version = match reader.version_id.as_str() {
+            UNKNOWN_VERSION => "unknown",
+            _ if is_current(reader) => "current",
+            _ => "old",
+        };
         [
             reader.name.clone(),
             reader.last_read.clone(),
@@ -77,10 +77,29 @@ pub(super) async fn access(client: &Client, secret_id: &str, since: Duration, ou
         ]
     };
     output.print_table(
-        &json!({ "arn": described.arn, "readers": json.collect::<Vec<_>>() }),
+        &json!({ "arn": described.arn, "complete": complete, "readers": json.collect::<Vec<_>>() }),
         || Table::new(["WHO", "LAST READ", "READS", "HAS", "VERSION"]).with(readers.iter().map(cells)),
         |out| readers.iter().try_for_each(|reader| stdio::write_fields(out, &cells(reader))),
     )
+}
+
+/// Counts an event if its caller has received the value, or may have. The events of one search come newest first.
+fn count(readers: &mut BTreeMap<String, Reader>, event: &Event) {
+    let members = members(event);
+    if members["errorCode"].as_str().is_some_and(|code| code != "OutcomeUnknown") {
+        return;
+    }
+    let (name, details) = (who(&members), &members["additionalEventData"]);
+    let identity = &members["userIdentity"];
+    let principal = identity["arn"].as_str().or(identity["principalId"].as_str()).unwrap_or(&name).to_owned();
+    let time = members["eventTime"].as_str().unwrap_or_default();
+    let new = Reader { name, version_id: String::new(), last_read: String::new(), reads: 0 };
+    let reader = readers.entry(principal).or_insert(new);
+    if reader.last_read.as_str() < time {
+        time.clone_into(&mut reader.last_read);
+        details["versionId"].as_str().unwrap_or(UNKNOWN_VERSION).clone_into(&mut reader.version_id);
+    }
+    reader.reads += details["count"].as_u64().unwrap_or(1);
 }
 
 /// Lists the secrets that nobody has read for so many days. A secret that is younger counts as used.
@@ -115,4 +134,30 @@ pub(super) async fn unused(client: &Client, days: u32, output: Output) -> anyhow
         },
         |out| found.iter().try_for_each(|secret| writeln!(out, "{}", secret.name)),
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn read_counts_unless_it_certainly_failed() {
+        let mut readers = BTreeMap::new();
+        for (time, error, version) in [
+            ("2", None, Some("v2")),
+            ("1", Some("OutcomeUnknown"), None),
+            ("4", Some("AccessDenied"), None),
+            ("0", None, None),
+        ] {
+            let record = json!({
+                "userIdentity": {"type": "Root", "arn": "arn"},
+                "eventTime": time,
+                "errorCode": error,
+                "additionalEventData": {"versionId": version},
+            });
+            count(&mut readers, &Event { cloud_trail_event: record.to_string(), ..Event::default() });
+        }
+        let Reader { version_id, last_read, reads, .. } = &readers["arn"];
+        assert_eq!((version_id.as_str(), last_read.as_str(), *reads), ("v2", "2", 3));
+    }
 }

@@ -13,7 +13,7 @@ use types::Timestamp;
 use super::{block_on, connect, trail};
 use crate::OpenBarrier;
 use crate::arguments::{AuditCommand, EventArgs};
-use crate::output::{Output, Table};
+use crate::output::{Output, Table, warn};
 use crate::stdio;
 
 /// Events of a page.
@@ -25,20 +25,30 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// Time by which the clocks of the nodes, and the events of a request under way, may be late.
 const LATE: Duration = Duration::from_secs(5);
 
+/// Age beyond which the server finds no events.
+const SEARCHABLE: Duration = Duration::from_hours(90 * 24);
+
 /// Runs a command on the audit trail.
 pub(crate) fn run(command: AuditCommand, output: Output, open: OpenBarrier) -> anyhow::Result<()> {
     block_on(async move {
         match command {
             AuditCommand::Lookup { events, max_items, connection } => {
-                let found = find(&connect(&connection)?, &events, max_items).await?;
+                let mut found = Vec::new();
+                let request = request(&events, SystemTime::now());
+                let truncated = each_of(&connect(&connection)?, request, max_items, |event| found.push(event)).await?;
+                if truncated {
+                    warn(&format!("stopped after the newest {max_items} events. Raise --max-items to see older ones"));
+                }
+                warn_if_too_old(events.since);
+                let all_accounts = events.all_accounts;
                 let records: Vec<Value> = found.iter().map(members).collect();
                 output.print_table(
-                    &json!({ "events": records }),
+                    &json!({ "events": records, "truncated": truncated }),
                     || {
                         let headings = ["TIME", "WHO", "EVENT", "OBJECT", "ERROR"];
-                        Table::new(headings).with(found.iter().map(cells))
+                        Table::new(headings).with(found.iter().map(|event| cells(event, all_accounts)))
                     },
-                    |out| found.iter().try_for_each(|event| write_line(out, event)),
+                    |out| found.iter().try_for_each(|event| write_line(out, event, all_accounts)),
                 )
             }
             AuditCommand::Tail { events, connection } => Box::pin(tail(&connect(&connection)?, events, output)).await,
@@ -47,29 +57,38 @@ pub(crate) fn run(command: AuditCommand, output: Output, open: OpenBarrier) -> a
     })
 }
 
-/// Finds the newest events that fit, at most so many.
-async fn find(client: &Client, asked: &EventArgs, most: usize) -> anyhow::Result<Vec<Event>> {
-    let mut found = Vec::new();
-    each(client, asked, most, |event| found.push(event)).await?;
-    Ok(found)
+/// Visits all matching events, newest first. Holds no more than a page of them.
+pub(super) async fn each(client: &Client, asked: &EventArgs, take: impl FnMut(Event)) -> anyhow::Result<()> {
+    each_of(client, request(asked, SystemTime::now()), usize::MAX, take).await.map(drop)
 }
 
-/// Takes the newest events that fit one by one, at most so many. No more than a page of them is held.
-pub(super) async fn each(
-    client: &Client,
-    asked: &EventArgs,
-    most: usize,
-    take: impl FnMut(Event),
-) -> anyhow::Result<()> {
-    each_of(client, request(asked, SystemTime::now()), most, take).await
+/// Warns if the trail cannot cover the whole period of a report. Returns true if it can.
+pub(super) async fn covers(client: &Client, since: Duration) -> anyhow::Result<bool> {
+    let evictions = EventArgs { event: Some("AuditEviction".to_owned()), since: Some(since), ..EventArgs::default() };
+    let mut has_evicted = false;
+    each_of(client, request(&evictions, SystemTime::now()), 1, |_| has_evicted = true).await?;
+    if has_evicted {
+        warn("the audit trail was full and has evicted records of this account, so this result may be incomplete");
+    }
+    Ok(!warn_if_too_old(Some(since)) && !has_evicted)
 }
 
+/// Returns true if it has warned.
+fn warn_if_too_old(since: Option<Duration>) -> bool {
+    let is_too_old = since.is_some_and(|since| since > SEARCHABLE);
+    if is_too_old {
+        warn("only the last 90 days can be searched, so older events are missing from this result");
+    }
+    is_too_old
+}
+
+/// Visits up to `most` events. Returns true if it stopped before the end of the search.
 async fn each_of(
     client: &Client,
     mut request: SearchEventsRequest,
     most: usize,
     mut take: impl FnMut(Event),
-) -> anyhow::Result<()> {
+) -> anyhow::Result<bool> {
     let mut left = most;
     while left > 0 {
         request.max_results = Some(i32::try_from(left).unwrap_or(PAGE).min(PAGE));
@@ -78,10 +97,10 @@ async fn each_of(
         page.events.into_iter().for_each(&mut take);
         request.next_token = page.next_token;
         if request.next_token.is_none() {
-            break;
+            return Ok(false);
         }
     }
-    Ok(())
+    Ok(true)
 }
 
 fn request(asked: &EventArgs, now: SystemTime) -> SearchEventsRequest {
@@ -119,6 +138,7 @@ fn moment(at: SystemTime) -> Timestamp {
 /// Times are those of the events. The clock of this machine may be ahead, and no event would be new by it.
 async fn tail(client: &Client, asked: EventArgs, output: Output) -> anyhow::Result<()> {
     let mut request = request(&asked, SystemTime::now());
+    warn_if_too_old(asked.since);
     let mut printed = BTreeSet::new();
     let since = asked.since.unwrap_or_default();
     let mut from = newest(client, asked.all_accounts).await?.map(|newest| before(newest, since));
@@ -139,7 +159,7 @@ async fn tail(client: &Client, asked: EventArgs, output: Output) -> anyhow::Resu
             }
             match output {
                 Output::Json => writeln!(out, "{}", event.cloud_trail_event)?,
-                Output::Text | Output::Table | Output::Csv => write_line(&mut out, event)?,
+                Output::Text | Output::Table | Output::Csv => write_line(&mut out, event, asked.all_accounts)?,
             }
         }
         out.flush()?;
@@ -168,29 +188,63 @@ pub(super) fn members(event: &Event) -> Value {
     serde_json::from_str(&event.cloud_trail_event).unwrap_or_default()
 }
 
-/// The caller as people know it: its name, or else its access key, its certificate or its address.
-pub(super) fn who(event: &Event, members: &Value) -> String {
-    let given = [
-        event.username.as_deref(),
-        event.access_key_id.as_deref(),
-        members["additionalEventData"]["certificate"].as_str(),
-        members["userIdentity"]["principalId"].as_str(),
-        members["userIdentity"]["invokedBy"].as_str(),
-        members["sourceIPAddress"].as_str(),
-    ];
-    given.into_iter().flatten().find(|name| !name.is_empty()).unwrap_or("-").to_owned()
+/// Returns a short name of the caller that no other kind of caller can choose: only root and users have names without
+/// a slash.
+pub(super) fn who(members: &Value) -> String {
+    let identity = &members["userIdentity"];
+    let text = |field: &str| identity[field].as_str().unwrap_or("-");
+    match identity["type"].as_str() {
+        Some("Root") => "root".to_owned(),
+        Some("IAMUser") if text("userName").eq_ignore_ascii_case("root") => format!("user/{}", text("userName")),
+        Some("IAMUser") => text("userName").to_owned(),
+        Some("AssumedRole") => format!("role/{}", text("arn").split_once('/').map_or("-", |(_, session)| session)),
+        Some("WebIdentityUser") => format!("web-identity/{}", text("principalId")),
+        Some("AWSAccount") => format!("account/{}/{}", text("accountId"), text("principalId")),
+        None => format!("service/{}", text("invokedBy")),
+        Some(_) => {
+            let claims =
+                [&identity["accessKeyId"], &members["additionalEventData"]["certificate"], &members["sourceIPAddress"]];
+            format!("unauthenticated/{}", claims.into_iter().find_map(Value::as_str).unwrap_or("-"))
+        }
+    }
 }
 
-/// Time, caller, event, object and error.
-fn cells(event: &Event) -> [String; 5] {
+/// Time, caller, event, object and error. Names are unique only within an account.
+fn cells(event: &Event, with_account: bool) -> [String; 5] {
     let members = members(event);
     let time = members["eventTime"].as_str().unwrap_or_default().to_owned();
     let object = event.resources.first().map_or("-", |object| object.resource_name.as_str());
     let object = members["requestParameters"]["secretId"].as_str().unwrap_or(object);
     let error = members["errorCode"].as_str().unwrap_or("-").to_owned();
-    [time, who(event, &members), event.event_name.clone(), object.to_owned(), error]
+    let account = members["userIdentity"]["accountId"].as_str().filter(|_| with_account);
+    let caller = account.map_or_else(|| who(&members), |account| format!("{account}:{}", who(&members)));
+    [time, caller, event.event_name.clone(), object.to_owned(), error]
 }
 
-fn write_line(out: &mut dyn Write, event: &Event) -> io::Result<()> {
-    stdio::write_fields(out, &cells(event))
+fn write_line(out: &mut dyn Write, event: &Event, with_account: bool) -> io::Result<()> {
+    stdio::write_fields(out, &cells(event, with_account))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_root_is_shown_as_root() {
+        for (identity, expected) in [
+            (json!({"type": "Root"}), "root"),
+            (json!({"type": "IAMUser", "userName": "anna"}), "anna"),
+            (json!({"type": "IAMUser", "userName": "root"}), "user/root"),
+            (json!({"type": "AssumedRole", "arn": "arn:aws:sts::1:assumed-role/ci/root"}), "role/ci/root"),
+            (
+                json!({"type": "WebIdentityUser", "userName": "root", "principalId": "i:a:root"}),
+                "web-identity/i:a:root",
+            ),
+            (json!({"type": "AWSAccount", "accountId": "2", "principalId": "2"}), "account/2/2"),
+            (json!({"type": "Unknown", "accessKeyId": "root"}), "unauthenticated/root"),
+            (json!({"invokedBy": "conclave.internal"}), "service/conclave.internal"),
+        ] {
+            assert_eq!(who(&json!({ "userIdentity": identity })), expected);
+        }
+    }
 }

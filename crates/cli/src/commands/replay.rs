@@ -7,15 +7,13 @@ use client::audit::Event;
 use policy::{Context, Kind, Layers, Named, Policy, Subject, SubjectKind, evaluate};
 use serde_json::{Value, json};
 
-use super::audit::{each, members};
+use super::audit::{covers, each, members};
 use super::connect;
 use crate::arguments::{Connection, EventArgs, ReplayArgs};
 use crate::files::read_policy;
 use crate::output::{Output, Table, note, warn};
 use crate::stdio;
 
-/// Calls that are looked at, the newest ones.
-const CALLS: usize = 100_000;
 /// Condition keys whose values a record tells.
 const KNOWN_KEYS: [&str; 9] = [
     "aws:currenttime",
@@ -56,7 +54,9 @@ pub(super) async fn replay(args: ReplayArgs, connection: &Connection, output: Ou
             changed.entry(call).or_insert(Changed { calls: 0, is_allowed }).calls += 1;
         }
     };
-    each(&connect(connection)?, &asked, CALLS, replay).await?;
+    let client = connect(connection)?;
+    each(&client, &asked, replay).await?;
+    let complete = covers(&client, args.since).await?;
     let denied: u64 = changed.values().filter(|changed| !changed.is_allowed).map(|changed| changed.calls).sum();
     let json = changed.iter().map(|((principal, action, resource), changed)| {
         json!({
@@ -71,7 +71,7 @@ pub(super) async fn replay(args: ReplayArgs, connection: &Connection, output: Ou
         [effect(changed.is_allowed), principal, action, resource, &changed.calls.to_string()].map(str::to_owned)
     };
     output.print_table(
-        &json!({ "replayed": replayed, "changed": json.collect::<Vec<_>>() }),
+        &json!({ "replayed": replayed, "complete": complete, "changed": json.collect::<Vec<_>>() }),
         || Table::new(["WOULD BE", "PRINCIPAL", "ACTION", "RESOURCE", "CALLS"]).with(changed.iter().map(cells)),
         |out| changed.iter().try_for_each(|entry| stdio::write_fields(out, &cells(entry))),
     )?;
@@ -100,7 +100,9 @@ fn decide_again(policy: &Policy, event: &Event, record: &Value) -> Option<(bool,
         ("secretsmanager", "RetryRotation" | "RollBackRotation") => "secretsmanager:RotateSecret".to_owned(),
         (service, name) => format!("{service}:{name}"),
     };
-    let resource = event.resources.first().map(|resource| resource.resource_name.as_str());
+    // A record may name resources of a request that policies know only as `*`.
+    let has_resource = record["additionalEventData"]["policyResource"] != "*";
+    let resource = event.resources.first().filter(|_| has_resource).map(|resource| resource.resource_name.as_str());
     let mut context = Context::new();
     context.set("aws:SecureTransport", "true");
     // Of a session, the key has the role.

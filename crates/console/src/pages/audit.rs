@@ -23,11 +23,28 @@ struct Page<'a> {
     /// Each event with its record.
     events: Vec<(&'a Doc, Value)>,
     next: &'a Doc,
+    /// True if the search stopped before it reached the oldest event.
+    has_more: bool,
 }
 
 impl Page<'_> {
     fn text<'v>(record: &'v Value, member: &str) -> &'v str {
         record[member].as_str().unwrap_or_default()
+    }
+
+    /// Returns the caller. Only root and users are shown by a bare name, since others can choose theirs.
+    fn caller(record: &Value) -> String {
+        let text = |field| Self::text(&record["userIdentity"], field);
+        match text("type") {
+            "Root" => "root".to_owned(),
+            "IAMUser" if text("userName").eq_ignore_ascii_case("root") => format!("user/{}", text("userName")),
+            "IAMUser" => text("userName").to_owned(),
+            "AssumedRole" => format!("role/{}", text("arn").split_once('/').unwrap_or_default().1),
+            "WebIdentityUser" => format!("web-identity/{}", text("principalId")),
+            "AWSAccount" => format!("account/{}/{}", text("accountId"), text("principalId")),
+            "" => format!("service/{}", text("invokedBy")),
+            _ => format!("unauthenticated/{}", text("accessKeyId")),
+        }
     }
 
     /// The object of an event: the name that the request gave, or else the end of its ARN.
@@ -66,7 +83,8 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     )?;
     let record = |event: &Doc| serde_json::from_str(event["CloudTrailEvent"].text()).unwrap_or_default();
     let events = found["Events"].list().iter().map(|event| (event, record(event))).collect();
-    visit.show(&Page { visit, events, next: &found["NextToken"] })
+    let next = &found["NextToken"];
+    visit.show(&Page { visit, events, next, has_more: !next.text().is_empty() })
 }
 
 /// The start of a day that is written like 2026-12-24.
