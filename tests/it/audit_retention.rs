@@ -24,7 +24,7 @@ async fn invented_keys_are_summarized_and_counted_exactly() {
         connection.send(request).await.unwrap();
     }
 
-    let lookup = ["audit", "lookup", "--event", "ListSecrets", "--max-items", "1000", "--output", "json"];
+    let lookup = ["audit", "lookup", "--error", "*", "--max-items", "1000", "--output", "json"];
     let events = until("all requests are counted", PATIENCE, || {
         let events = cluster.conclave(lookup).run()?.json()?["events"].as_array().unwrap().clone();
         let counted: u64 = events.iter().map(|event| event["additionalEventData"]["count"].as_u64().unwrap_or(1)).sum();

@@ -197,7 +197,11 @@ pub(crate) trait Shown: Send {
     fn show(&mut self, record: &mut OpenRecord<'_>);
 
     /// Like [`Self::show`], for events that are named after their action.
-    fn show_parameters(&mut self, record: &mut OpenRecord<'_>);
+    fn show_parameters(&mut self, record: &mut OpenRecord<'_>) {
+        let operation = record.operation;
+        self.show(record);
+        record.operation = operation;
+    }
 }
 
 impl<I: RequestInput> Shown for I {
@@ -207,10 +211,6 @@ impl<I: RequestInput> Shown for I {
 
     fn show(&mut self, record: &mut OpenRecord<'_>) {
         record.asked(I::operation(), self);
-    }
-
-    fn show_parameters(&mut self, record: &mut OpenRecord<'_>) {
-        record.keep_parameters(I::operation(), self);
     }
 }
 
@@ -286,11 +286,6 @@ impl<'a> OpenRecord<'a> {
     /// Keeps the members of the request that may be shown, before it is parsed.
     pub(crate) fn asked(&mut self, operation: &'static Operation, input: &mut dyn Input) {
         self.operation = Some(operation);
-        self.keep_parameters(operation, input);
-    }
-
-    /// Keeps the request's parameters, but leaves the event under the name of its action.
-    pub(crate) fn keep_parameters(&mut self, operation: &Operation, input: &mut dyn Input) {
         if IS_AUDITED {
             self.parameters = Parameters::of(operation.request, input);
         }

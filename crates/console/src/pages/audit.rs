@@ -92,3 +92,22 @@ fn day(text: &str) -> Option<Timestamp> {
     let start: jiff::Timestamp = format!("{text}T00:00:00Z").parse().ok()?;
     u64::try_from(start.as_millisecond()).ok().map(Timestamp::from_millis)
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn only_root_is_shown_as_root() {
+        for (identity, expected) in [
+            (json!({"type": "Root"}), "root"),
+            (json!({"type": "IAMUser", "userName": "root"}), "user/root"),
+            (json!({"type": "AssumedRole", "arn": "arn:aws:sts::1:assumed-role/ci/root"}), "role/ci/root"),
+            (json!({"type": "Unknown", "accessKeyId": "root"}), "unauthenticated/root"),
+        ] {
+            assert_eq!(Page::caller(&json!({ "userIdentity": identity })), expected);
+        }
+    }
+}
