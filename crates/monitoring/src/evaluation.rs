@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use serde_json::json;
 use state::{Alarm, AlarmState, Comparison, MetricWatch, MissingData, Monitoring, Point};
-use types::Timestamp;
+use types::{Steps, Timestamp};
 
+use crate::budget::{OverBudget, charge};
 use crate::change::NewState;
 use crate::number::float;
 use crate::statistics::{Statistic, periods, series_of};
@@ -19,6 +20,8 @@ const REPORT_TIME: Duration = Duration::from_secs(15);
 const EARLIER_PERIODS: u32 = 2;
 /// Points that a reason names.
 const NAMED_POINTS: usize = 10;
+/// Steps to find the series of an alarm and to format a reason.
+const ALARM_STEPS: usize = 1 << 15;
 
 /// The end of the last period that an alarm looks at, at some time. It moves on each minute, or each period if that is
 /// shorter.
@@ -28,21 +31,67 @@ pub fn evaluated_through(watch: &MetricWatch, now: Timestamp) -> Timestamp {
 }
 
 /// The next state of an alarm; `None` if its present one stays.
-pub fn evaluate(all: &Monitoring, alarm: &Alarm, watch: &MetricWatch, now: Timestamp) -> Option<NewState> {
-    let (statistic, threshold) = (Statistic::parse(&watch.statistic)?, watch.threshold.parse::<f64>().ok()?);
-    let (end, period_ms) = (evaluated_through(watch, now), u64::from(watch.period_seconds.max(1)) * 1_000);
-    let places = watch.evaluation_periods + EARLIER_PERIODS;
-    let start = Timestamp::from_millis(end.as_millis().checked_sub(u64::from(places) * period_ms)?);
-    let series = series_of(all, &alarm.home, &watch.metric, watch.unit.as_deref());
-    let of_units = series.into_iter().map(|series| periods(all, series, (start, end), watch.period_seconds, now));
-    let found = of_units.into_iter().find(|found| !found.is_empty()).unwrap_or_default();
-    let values: Vec<(&Point, f64)> = found.iter().filter_map(|point| Some((point, statistic.of(point)?))).collect();
+///
+/// # Errors
+/// [`OverBudget`].
+pub fn evaluate(
+    all: &Monitoring,
+    alarm: &Alarm,
+    watch: &MetricWatch,
+    now: Timestamp,
+    steps: &Steps,
+) -> Result<Option<NewState>, OverBudget> {
+    let (Some(statistic), Some(window)) = (Statistic::parse(&watch.statistic), Window::of(watch, now)) else {
+        return Ok(None);
+    };
+    charge(steps, ALARM_STEPS + 4 * window.places as usize)?;
+    let (range, mut found) = ((window.start, window.end), Vec::new());
+    for series in series_of(all, &alarm.home, &watch.metric, watch.unit.as_deref()) {
+        found = periods(all, series, range, watch.period_seconds, now, statistic.is_percentile(), steps)?;
+        if !found.is_empty() {
+            break;
+        }
+    }
+    let mut values = Vec::new();
+    for point in &found {
+        values.extend(statistic.of(point, steps)?.map(|value| (point, value)));
+    }
+    Ok(decide(alarm, watch, statistic, &window, &values, now))
+}
+
+/// The periods in which an evaluation looks for points.
+struct Window {
+    start: Timestamp,
+    end: Timestamp,
+    period_ms: u64,
+    places: u32,
+}
+
+impl Window {
+    fn of(watch: &MetricWatch, now: Timestamp) -> Option<Self> {
+        let (end, period_ms) = (evaluated_through(watch, now), u64::from(watch.period_seconds.max(1)) * 1_000);
+        let places = watch.evaluation_periods + EARLIER_PERIODS;
+        let start = Timestamp::from_millis(end.as_millis().checked_sub(u64::from(places) * period_ms)?);
+        Some(Self { start, end, period_ms, places })
+    }
+}
+
+/// Compares the statistic of each period with the threshold.
+fn decide(
+    alarm: &Alarm,
+    watch: &MetricWatch,
+    statistic: Statistic,
+    &Window { start, end, period_ms, places }: &Window,
+    values: &[(&Point, f64)],
+    now: Timestamp,
+) -> Option<NewState> {
+    let threshold = watch.threshold.parse::<f64>().ok()?;
     if watch.ignores_few_samples == Some(true) && values.iter().any(|(point, _)| has_few_samples(statistic, point)) {
         return None;
     }
 
     let mut breaches = vec![None; places as usize];
-    for (point, value) in &values {
+    for (point, value) in values {
         let place = usize::try_from((point.at.as_millis() - start.as_millis()) / period_ms).ok()?;
         *breaches.get_mut(place)? = Some(is_breach(watch.comparison, *value, threshold));
     }
@@ -133,9 +182,11 @@ fn reason(watch: &MetricWatch, state: AlarmState, counted: &[(&Point, f64)], thr
     let of_missing = of_missing.unwrap_or_default();
     let is_alarm = state == AlarmState::Alarm;
     let deciding = counted.iter().rev().filter(|(_, value)| is_breach(watch.comparison, *value, threshold) == is_alarm);
-    let deciding: Vec<String> =
-        deciding.map(|(point, value)| format!("{value:?} ({})", dated(point.at, "%d/%m/%y %H:%M:%S"))).collect();
-    if deciding.is_empty() {
+    let count = deciding.clone().count();
+    let named = deciding.take(NAMED_POINTS);
+    let named: Vec<String> =
+        named.map(|(point, value)| format!("{value:?} ({})", dated(point.at, "%d/%m/%y %H:%M:%S"))).collect();
+    if count == 0 {
         return format!(
             "Threshold Crossed: no datapoints were received for {}{of_missing}.",
             counting(missing, "period")
@@ -149,9 +200,9 @@ fn reason(watch: &MetricWatch, state: AlarmState, counted: &[(&Point, f64)], thr
     };
     format!(
         "Threshold Crossed: {} [{}] {} {}{side} the threshold ({threshold:?}){of_missing}.",
-        counting(deciding.len(), "datapoint"),
-        deciding[..deciding.len().min(NAMED_POINTS)].join(", "),
-        was(deciding.len()),
+        counting(count, "datapoint"),
+        named.join(", "),
+        was(count),
         if is_alarm { "" } else { "not " },
     )
 }

@@ -23,6 +23,8 @@ pub enum Gauge {
     SealedNodes,
     /// Audit records that a receiver of a node's trail lacks.
     AuditSinkLag,
+    /// Deliveries made without applying the filter policy, because it exceeded its step budget.
+    UnfilteredMessages,
 }
 
 impl Gauge {
@@ -48,6 +50,7 @@ impl Gauge {
             }
             Self::SealedNodes => metric(SECURITY, "SealedNodes", &[]),
             Self::AuditSinkLag => metric(SECURITY, "AuditSinkLag", &[]),
+            Self::UnfilteredMessages => metric(SECURITY, "UnfilteredMessages", &[]),
         }
     }
 

@@ -6,13 +6,18 @@
 //!                  |                                           rule      ->
 //!                  `----> usage in the state  -> report
 //! ```
+//!
+//! Tenants write the patterns, rules and policies, so every matcher and graph walk takes a [`types::Steps`] budget and
+//! fails with [`OverBudget`]. The parsers are linear in their input, whose size the caller limits.
 
 #![warn(missing_docs)]
 
+mod budget;
 mod change;
 mod evaluation;
 mod filter_policy;
 mod gauges;
+mod graph;
 mod number;
 mod pattern;
 mod report;
@@ -21,14 +26,16 @@ mod statistics;
 mod tally;
 mod words;
 
+pub use budget::OverBudget;
 pub use change::{NewState, for_people};
 pub use evaluation::{evaluate, evaluated_through};
 pub use filter_policy::FilterPolicy;
 pub use gauges::{Gauge, Gauges};
+pub use graph::{AlarmGraph, RuleCache};
 pub use number::{decimal, float};
 pub use pattern::{Pattern, Selector, Text};
 pub use report::{GroupBy, Line, Prices, Report, TrialKind, report};
-pub use rule::{Rule, children_of, evaluate_composite, leads_to, parents_after};
+pub use rule::Rule;
 pub use statistics::{Statistic, periods, series_of};
-pub use tally::Tally;
+pub use tally::{FilterBudgets, Tally};
 pub use words::{COMPARISONS, MISSING_DATA, NO_UNIT, STATES, UNITS, iso_8601, word_of};

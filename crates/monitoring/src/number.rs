@@ -9,5 +9,10 @@ pub fn decimal(float: f64) -> Option<Decimal> {
 
 /// The float that is nearest to a decimal.
 pub fn float(decimal: Decimal) -> f64 {
-    decimal.to_string().parse().unwrap_or_default()
+    // Counts are nearly always small integers, and a percentile converts thousands of them.
+    let (parts, one) = (decimal.parts(), Decimal::ONE.parts());
+    match i32::try_from(parts / one) {
+        Ok(whole) if i128::from(whole) * one == parts => whole.into(),
+        _ => decimal.to_string().parse().unwrap_or_default(),
+    }
 }

@@ -11,6 +11,14 @@ use std::cmp::Ordering;
 
 use audit::{Kind, Located, cloudtrail};
 use serde_json::Value;
+use types::Steps;
+
+use crate::budget::{OverBudget, charge, charge_json, try_all, try_any};
+
+/// Steps to follow one component of a selector.
+const VISIT_STEPS: usize = 32;
+/// Steps of a test or a copy, in addition to those for the bytes that it reads.
+const TEST_STEPS: usize = 64;
 
 /// A filter pattern.
 #[derive(Clone, Debug, PartialEq)]
@@ -73,20 +81,39 @@ impl<'a> Text<'a> {
         self.text.get_or_init(|| self.record.map(cloudtrail).unwrap_or_default().into())
     }
 
-    /// The members at a place.
-    pub fn select(&self, selector: &Selector) -> Vec<Cow<'_, Value>> {
-        if let Some(known) = self.common_member(selector) {
-            return known.into_iter().map(|text| Cow::Owned(text.into())).collect();
-        }
-        let mut found: Vec<&Value> = self.json().into_iter().collect();
-        for step in &selector.0 {
-            found = found.into_iter().flat_map(|value| inside(value, step)).collect();
-        }
-        found.into_iter().map(Cow::Borrowed).collect()
+    /// Returns the fields that a selector selects.
+    ///
+    /// # Errors
+    /// [`OverBudget`].
+    pub fn select(&self, selector: &Selector, steps: &Steps) -> Result<Vec<Cow<'_, Value>>, OverBudget> {
+        let mut found = Vec::new();
+        self.any_field(selector, steps, &mut |field| {
+            found.push(field);
+            Ok(false)
+        })?;
+        Ok(found)
     }
 
-    fn json(&self) -> Option<&Value> {
-        self.json.get_or_init(|| serde_json::from_str(self.as_str()).ok()).as_ref()
+    /// Passes the selected fields to `predicate` until it accepts one.
+    fn any_field<'t>(
+        &'t self,
+        selector: &Selector,
+        steps: &Steps,
+        predicate: &mut Predicate<'t, '_>,
+    ) -> Result<bool, OverBudget> {
+        if let Some(known) = self.common_member(selector) {
+            charge(steps, TEST_STEPS)?;
+            return try_any(known, |text| predicate(Cow::Owned(text.into())));
+        }
+        try_any(self.json(steps)?, |root| walk(root, &selector.0, steps, predicate))
+    }
+
+    fn json(&self, steps: &Steps) -> Result<Option<&Value>, OverBudget> {
+        // Converting a record costs the same for every pattern, and the size of records is limited.
+        if self.record.is_none() && self.json.get().is_none() {
+            charge_json(steps, self.as_str())?;
+        }
+        Ok(self.json.get_or_init(|| serde_json::from_str(self.as_str()).ok()).as_ref())
     }
 
     /// A member that a record has at hand. The inner `None` is one that this record lacks.
@@ -105,42 +132,72 @@ impl<'a> Text<'a> {
     }
 }
 
-fn inside<'a>(value: &'a Value, step: &str) -> Vec<&'a Value> {
-    match (value, step) {
-        (Value::Object(members), "*") => members.values().collect(),
-        (Value::Array(entries), "*") => entries.iter().collect(),
-        (Value::Array(entries), _) => {
-            step.parse().ok().and_then(|place: usize| entries.get(place)).into_iter().collect()
-        }
-        _ => value.get(step).into_iter().collect(),
+type Predicate<'v, 'p> = dyn FnMut(Cow<'v, Value>) -> Result<bool, OverBudget> + 'p;
+
+/// Visits the values at `path` below `value`. The nesting limit of the JSON parser bounds the recursion.
+fn walk<'v>(
+    value: &'v Value,
+    path: &[String],
+    steps: &Steps,
+    predicate: &mut Predicate<'v, '_>,
+) -> Result<bool, OverBudget> {
+    charge(steps, VISIT_STEPS + path.first().map_or(0, String::len))?;
+    let Some((component, rest)) = path.split_first() else { return predicate(Cow::Borrowed(value)) };
+    let descend = |child: &'v Value| walk(child, rest, steps, predicate);
+    match (value, component.as_str()) {
+        (Value::Object(fields), "*") => try_any(fields.values(), descend),
+        (Value::Array(entries), "*") => try_any(entries, descend),
+        (Value::Array(entries), index) => try_any(index.parse().ok().and_then(|at: usize| entries.get(at)), descend),
+        (_, key) => try_any(value.get(key), descend),
     }
 }
 
 impl Pattern {
-    /// Returns whether a text has the pattern.
-    pub fn matches(&self, text: &Text<'_>) -> bool {
+    /// Returns whether a text matches the pattern.
+    ///
+    /// # Errors
+    /// [`OverBudget`].
+    pub fn matches(&self, text: &Text<'_>, steps: &Steps) -> Result<bool, OverBudget> {
         match &self.0 {
-            Form::Json(condition) => (text.record.is_some() || text.json().is_some()) && condition.holds(text),
+            Form::Json(condition) => {
+                Ok((text.record.is_some() || text.json(steps)?.is_some()) && condition.holds(text, steps)?)
+            }
             Form::Words { all, none, any } => {
-                let has = |word: &String| text.as_str().contains(word.as_str());
-                all.iter().all(has) && !none.iter().any(has) && (any.is_empty() || any.iter().any(has))
+                let has = |word: &String| {
+                    charge(steps, TEST_STEPS + word.len() + text.as_str().len())?;
+                    Ok(text.as_str().contains(word.as_str()))
+                };
+                Ok(try_all(all, has)? && !try_any(none, has)? && (any.is_empty() || try_any(any, has)?))
             }
         }
     }
 }
 
 impl Condition {
-    fn holds(&self, text: &Text<'_>) -> bool {
+    fn holds(&self, text: &Text<'_>, steps: &Steps) -> Result<bool, OverBudget> {
         match self {
-            Self::All(conditions) => conditions.iter().all(|condition| condition.holds(text)),
-            Self::Any(conditions) => conditions.iter().any(|condition| condition.holds(text)),
-            Self::Of(selector, Test::NotExists) => text.select(selector).is_empty(),
-            Self::Of(selector, test) => text.select(selector).iter().any(|member| test.passes(member)),
+            Self::All(conditions) => try_all(conditions, |condition| condition.holds(text, steps)),
+            Self::Any(conditions) => try_any(conditions, |condition| condition.holds(text, steps)),
+            Self::Of(selector, Test::NotExists) => Ok(!text.any_field(selector, steps, &mut |_| Ok(true))?),
+            Self::Of(selector, test) => text.any_field(selector, steps, &mut |field| {
+                charge(steps, test.cost(&field))?;
+                Ok(test.passes(&field))
+            }),
         }
     }
 }
 
 impl Test {
+    fn cost(&self, field: &Value) -> usize {
+        let bytes = field.as_str().map_or(0, str::len);
+        match self {
+            // Each `*` starts a substring search.
+            Self::Like(pattern, _) if pattern.contains('*') => TEST_STEPS + 2 * bytes + 16 * pattern.len(),
+            Self::Like(pattern, _) => TEST_STEPS + pattern.len(),
+            Self::Compared(..) | Self::Is(_) | Self::NotExists => TEST_STEPS + 2 * bytes,
+        }
+    }
+
     fn passes(&self, member: &Value) -> bool {
         match (self, member) {
             (Self::Like(pattern, wanted), Value::String(text)) => is_like(text, pattern) == *wanted,
@@ -182,7 +239,18 @@ mod tests {
         "user":{"type":"Root"},"resources":[{"ARN":"arn:a"},{"ARN":"arn:b"}]}"#;
 
     fn matches(pattern: &str, text: &str) -> bool {
-        Pattern::parse(pattern).unwrap().matches(&Text::new(text))
+        Pattern::parse(pattern).unwrap().matches(&Text::new(text), &Steps::default()).unwrap()
+    }
+
+    #[test]
+    fn exhausted_budget_is_an_error_and_not_a_mismatch() {
+        let list = format!("[{}]", ["1"; 1_000].join(","));
+        let wildcards = format!("{{{}}}", ["$.*=a"; 100].join("||"));
+        for pattern in [wildcards, "?a ".repeat(1_000)] {
+            let pattern = Pattern::parse(&pattern).unwrap();
+            assert_eq!(pattern.matches(&Text::new(&list), &Steps::new(1_000_000)), Err(OverBudget));
+            assert_eq!(pattern.matches(&Text::new(&list), &Steps::default()), Ok(false));
+        }
     }
 
     #[test]
@@ -228,7 +296,8 @@ mod tests {
             let (json, record) = (cloudtrail(&located), Text::of_record(&located));
             for name in ["eventName", "eventSource", "eventType", "errorCode", "errorMessage"] {
                 let selector = Selector::parse(&format!("$.{name}")).unwrap();
-                assert_eq!(record.select(&selector), Text::new(&json).select(&selector), "{name}");
+                let steps = Steps::default();
+                assert_eq!(record.select(&selector, &steps), Text::new(&json).select(&selector, &steps), "{name}");
             }
             assert!(record.json.get().is_none());
         }
@@ -238,7 +307,7 @@ mod tests {
         #[test]
         fn every_text_is_a_pattern_or_has_a_reason(text in r#"\{?(\$|\.a|\[0\]|\['|&&|IS|NULL|[()"=<*1 é\\])*\}?"#) {
             assert!(Pattern::parse(&text).map_or_else(|why| !why.is_empty(), |pattern| {
-                pattern.matches(&Text::new(EVENT)) == pattern.matches(&Text::new(EVENT))
+                pattern.matches(&Text::new(EVENT), &Steps::default()).is_ok()
             }));
         }
     }

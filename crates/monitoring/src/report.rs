@@ -1,6 +1,6 @@
 //! The cost of a month. All sums are whole numbers, and each line is rounded once, to millionths.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
@@ -134,7 +134,7 @@ pub fn report(
     let mut sums = Sums::default();
     // Each account's usage that has no row of the wanted group.
     let mut rests: BTreeMap<(AccountId, Region), UsageAmounts> = BTreeMap::new();
-    let mut grouped = Vec::new();
+    let mut grouped = BTreeSet::new();
     for usage in state.monitoring().usage_of(month).filter(|usage| is_wanted(usage.account)) {
         for row in &usage.rows {
             let rest = rests.entry((usage.account, row.region.clone())).or_default();
@@ -144,7 +144,7 @@ pub fn report(
                 // The rows of all usage come first.
                 *rest = rest.without(row.amounts);
                 sums.add(row.name.clone(), &row.region, row.amounts);
-                grouped.push(usage.account);
+                grouped.insert(usage.account);
             }
         }
     }

@@ -1,35 +1,36 @@
 //! Rules of composite alarms: `ALARM("a") AND NOT (OK(b) OR FALSE)`.
 
-use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::borrow::Cow;
+use std::collections::BTreeMap;
 
-use serde_json::json;
-use state::{Alarm, AlarmState, AlarmStatus, Monitoring, Watched};
-use types::{Namespace, Timestamp};
+use state::{Alarm, AlarmState};
+use types::{Namespace, Steps};
 
-use crate::change::NewState;
-use crate::words::{STATES, dated, with_offset};
+use crate::budget::{OverBudget, charge};
+use crate::words::STATES;
 
 /// Alarms that a rule may name.
 const CHILDREN: usize = 100;
 /// Levels of parentheses and of `NOT`.
 const DEPTH: usize = 32;
-/// Children that the reason of a state names.
-const NAMED_CHILDREN: usize = 10;
 
-/// A rule.
+/// A parsed rule. It takes about as much memory as its text.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Rule {
-    /// `TRUE` or `FALSE`.
+pub struct Rule {
+    /// Alarm names, sorted and distinct.
+    children: Box<[Box<str>]>,
+    /// The expression in postfix order.
+    program: Box<[Operation]>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Operation {
     Constant(bool),
-    /// The alarm of that name has that state.
-    Is(AlarmState, String),
-    /// `NOT`.
-    Not(Box<Self>),
-    /// `AND`.
-    All(Vec<Self>),
-    /// `OR`.
-    Any(Vec<Self>),
+    /// The child with this index has this state.
+    Is(AlarmState, u16),
+    Not,
+    And,
+    Or,
 }
 
 impl Rule {
@@ -38,164 +39,130 @@ impl Rule {
     /// # Errors
     /// The fault, in a sentence.
     pub fn parse(text: &str, home: &Namespace) -> Result<Self, String> {
-        let mut parser = Parser { rest: text, own_arns: Alarm::arn_of(home, "") };
-        let rule = parser.any(0).filter(|_| parser.rest.trim().is_empty());
-        let at = text[..text.len() - parser.rest.trim_start().len()].chars().count() + 1;
-        let rule = rule.ok_or_else(|| {
-            format!("The AlarmRule cannot be read at character {at}. A rule looks like ALARM(\"a\") AND NOT OK(\"b\").")
-        })?;
-        if rule.children().len() > CHILDREN {
+        let own_arns = Alarm::arn_of(home, "");
+        let mut parser = Parser { rest: text, own_arns, children: BTreeMap::new(), program: Vec::new() };
+        if parser.any(0).is_none() || !parser.rest.trim().is_empty() {
+            let at = text[..text.len() - parser.rest.trim_start().len()].chars().count() + 1;
+            return Err(format!(
+                "The AlarmRule cannot be read at character {at}. A rule looks like ALARM(\"a\") AND NOT OK(\"b\")."
+            ));
+        }
+        if parser.children.len() > CHILDREN {
             return Err(format!("An AlarmRule names at most {CHILDREN} alarms."));
         }
-        Ok(rule)
+        Ok(parser.finish())
     }
 
-    /// Names of the alarms in the rule.
-    pub fn children(&self) -> BTreeSet<&str> {
-        match self {
-            Self::Constant(_) => BTreeSet::new(),
-            Self::Is(_, name) => BTreeSet::from([name.as_str()]),
-            Self::Not(rule) => rule.children(),
-            Self::All(rules) | Self::Any(rules) => rules.iter().flat_map(Self::children).collect(),
+    /// Returns the names of the alarms in the rule, sorted and distinct.
+    pub fn children(&self) -> impl ExactSizeIterator<Item = &str> {
+        self.children.iter().map(|name| &**name)
+    }
+
+    /// Returns whether the rule names an alarm.
+    ///
+    /// # Errors
+    /// [`OverBudget`].
+    pub fn has_child(&self, name: &str, steps: &Steps) -> Result<bool, OverBudget> {
+        charge(steps, 64 + name.len())?;
+        Ok(self.children.binary_search_by(|child| (**child).cmp(name)).is_ok())
+    }
+
+    /// Evaluates the rule. `states` has the state of each of [`Self::children`], or `None` for a missing alarm.
+    ///
+    /// # Errors
+    /// [`OverBudget`].
+    pub fn holds(&self, states: &[Option<AlarmState>], steps: &Steps) -> Result<bool, OverBudget> {
+        charge(steps, 4 * self.program.len() + 16 * states.len())?;
+        // The top of the operand stack is kept out of the vector.
+        let (mut top, mut below) = (false, Vec::new());
+        for operation in &self.program {
+            match *operation {
+                Operation::Constant(truth) => below.push(std::mem::replace(&mut top, truth)),
+                Operation::Is(state, child) => {
+                    below.push(top);
+                    top = states.get(usize::from(child)) == Some(&Some(state));
+                }
+                Operation::Not => top = !top,
+                Operation::And => top &= below.pop() == Some(true),
+                Operation::Or => top |= below.pop() == Some(true),
+            }
         }
+        Ok(top)
     }
-
-    fn holds(&self, state_of: &dyn Fn(&str) -> Option<AlarmState>) -> bool {
-        match self {
-            Self::Constant(truth) => *truth,
-            Self::Is(state, name) => state_of(name) == Some(*state),
-            Self::Not(rule) => !rule.holds(state_of),
-            Self::All(rules) => rules.iter().all(|rule| rule.holds(state_of)),
-            Self::Any(rules) => rules.iter().any(|rule| rule.holds(state_of)),
-        }
-    }
-}
-
-fn rule_of(alarm: &Alarm) -> Option<Rule> {
-    let Watched::Rule(text) = &alarm.terms.watched else { return None };
-    Rule::parse(text, &alarm.home).ok()
-}
-
-/// The alarms that an alarm watches.
-pub fn children_of<'a>(all: &'a Monitoring, alarm: &Alarm) -> Vec<&'a Arc<Alarm>> {
-    let of = |rule: Rule| rule.children().into_iter().filter_map(|name| all.alarm(&alarm.home, name)).collect();
-    rule_of(alarm).map_or_else(Vec::new, of)
-}
-
-/// Returns whether one of some alarms has that name, or watches such an alarm, directly or through others.
-pub fn leads_to<'a>(all: &'a Monitoring, mut open: Vec<&'a Arc<Alarm>>, name: &str) -> bool {
-    let mut seen = BTreeSet::new();
-    while let Some(alarm) = open.pop() {
-        if *alarm.name == *name {
-            return true;
-        }
-        if seen.insert(alarm.uid) {
-            open.extend(children_of(all, alarm));
-        }
-    }
-    false
-}
-
-/// The next state of a composite alarm; `None` if its present one stays. A state that was set by hand stays until a
-/// child changes, and an alarm that watches itself is not evaluated.
-pub fn evaluate_composite(all: &Monitoring, alarm: &Alarm) -> Option<NewState> {
-    evaluate_with(all, alarm, &children_of(all, alarm))
-}
-
-/// The composite alarms whose states change when `child` takes a state now, each with its next state.
-pub fn parents_after<'a>(
-    all: &'a Monitoring,
-    child: &Alarm,
-    (value, now): (AlarmState, Timestamp),
-) -> impl Iterator<Item = (&'a Arc<Alarm>, NewState)> {
-    let has_changed = value != child.status.value;
-    let status = AlarmStatus { value, updated: now, transitioned: now, ..child.status.clone() };
-    let changed = Arc::new(Alarm { status, changed_at: u64::MAX, ..child.clone() });
-    all.alarms_from(&child.home, "").filter(move |_| has_changed).filter_map(move |parent| {
-        let mut children = children_of(all, parent);
-        *children.iter_mut().find(|known| known.uid == changed.uid)? = &changed;
-        Some((parent, evaluate_with(all, parent, &children)?))
-    })
-}
-
-fn evaluate_with(all: &Monitoring, alarm: &Alarm, children: &[&Arc<Alarm>]) -> Option<NewState> {
-    let state_of = |name: &str| children.iter().find(|child| *child.name == *name).map(|child| child.status.value);
-    let holds = rule_of(alarm)?.holds(&state_of);
-    let value = if holds { AlarmState::Alarm } else { AlarmState::Ok };
-    if value == alarm.status.value {
-        return None;
-    }
-    // A child that changed in the same command as the alarm has had its effect.
-    let is_news =
-        |child: &Alarm| child.status.transitioned >= alarm.status.updated && child.changed_at != alarm.changed_at;
-    let mut changed: Vec<_> = children.iter().filter(|child| is_news(child)).collect();
-    if (changed.is_empty() && alarm.configured < alarm.status.updated) || leads_to(all, children.to_vec(), &alarm.name)
-    {
-        return None;
-    }
-    changed.sort_by_key(|child| std::cmp::Reverse(child.status.transitioned));
-    let reason = match changed.first() {
-        Some(child) => {
-            let at = dated(child.status.transitioned, "%A %d %B, %Y %H:%M:%S UTC");
-            format!("{} transitioned to {} at {at}", child.arn(), child.status.value.name())
-        }
-        None => format!("{} was configured and its alarm rule evaluates to {}", alarm.arn(), value.name()),
-    };
-    let told = |child: &&&Arc<Alarm>| {
-        let state = json!({ "value": child.status.value.name(), "timestamp": with_offset(child.status.transitioned) });
-        json!({ "arn": child.arn(), "state": state })
-    };
-    let data = json!({ "triggeringAlarms": changed.iter().take(NAMED_CHILDREN).map(told).collect::<Vec<_>>() });
-    Some(NewState { value, reason, data: Some(data.to_string()) })
 }
 
 struct Parser<'a> {
     rest: &'a str,
     /// The beginning of the ARNs of the alarms that a rule may name.
     own_arns: String,
+    /// The index of each name, in order of first appearance.
+    children: BTreeMap<Box<str>, u16>,
+    program: Vec<Operation>,
 }
 
-impl Parser<'_> {
-    fn any(&mut self, depth: usize) -> Option<Rule> {
-        self.joined("OR", Rule::Any, |parser| parser.joined("AND", Rule::All, |parser| parser.one(depth)))
-    }
-
-    fn joined(
-        &mut self,
-        word: &str,
-        join: fn(Vec<Rule>) -> Rule,
-        part: impl Fn(&mut Self) -> Option<Rule>,
-    ) -> Option<Rule> {
-        let mut parts = vec![part(self)?];
-        while self.take(word) {
-            parts.push(part(self)?);
+impl<'a> Parser<'a> {
+    /// Renumbers the children in name order.
+    fn finish(mut self) -> Rule {
+        let mut sorted_index = vec![0; self.children.len()];
+        (0..).zip(self.children.values()).for_each(|(sorted, first)| sorted_index[usize::from(*first)] = sorted);
+        for operation in &mut self.program {
+            if let Operation::Is(_, child) = operation {
+                *child = sorted_index[usize::from(*child)];
+            }
         }
-        if parts.len() == 1 { parts.pop() } else { Some(join(parts)) }
+        Rule { children: self.children.into_keys().collect(), program: self.program.into() }
     }
 
-    fn one(&mut self, depth: usize) -> Option<Rule> {
+    fn any(&mut self, depth: usize) -> Option<()> {
+        self.joined("OR", Operation::Or, |parser| parser.joined("AND", Operation::And, |parser| parser.one(depth)))
+    }
+
+    fn joined(&mut self, word: &str, join: Operation, part: impl Fn(&mut Self) -> Option<()>) -> Option<()> {
+        part(self)?;
+        while self.take(word) {
+            part(self)?;
+            self.program.push(join);
+        }
+        Some(())
+    }
+
+    fn one(&mut self, depth: usize) -> Option<()> {
         if depth > DEPTH {
             return None;
         }
-        if self.take("NOT") {
-            return Some(Rule::Not(Box::new(self.one(depth + 1)?)));
-        }
-        if self.take("(") {
-            return self.any(depth + 1).filter(|_| self.take(")"));
-        }
-        if let Some((_, truth)) = [("TRUE", true), ("FALSE", false)].into_iter().find(|(word, _)| self.take(word)) {
-            return Some(Rule::Constant(truth));
-        }
-        let (_, state) = STATES.into_iter().find(|(word, _)| self.take(word))?;
-        let name = self.take("(").then(|| self.name())??;
-        self.take(")").then(|| Rule::Is(state, name.strip_prefix(&self.own_arns).unwrap_or(&name).to_owned()))
+        let operation = if self.take("NOT") {
+            self.one(depth + 1)?;
+            Operation::Not
+        } else if self.take("(") {
+            return self.any(depth + 1).filter(|()| self.take(")"));
+        } else if self.take("TRUE") {
+            Operation::Constant(true)
+        } else if self.take("FALSE") {
+            Operation::Constant(false)
+        } else {
+            let (_, state) = STATES.into_iter().find(|(word, _)| self.take(word))?;
+            let name = self.take("(").then(|| self.name())??;
+            Operation::Is(state, self.take(")").then(|| self.index_of(&name))??)
+        };
+        self.program.push(operation);
+        Some(())
     }
 
-    fn name(&mut self) -> Option<String> {
+    fn index_of(&mut self, name_or_arn: &str) -> Option<u16> {
+        let name = name_or_arn.strip_prefix(&self.own_arns).unwrap_or(name_or_arn);
+        if let Some(index) = self.children.get(name) {
+            return Some(*index);
+        }
+        let index = u16::try_from(self.children.len()).ok()?;
+        self.children.insert(name.into(), index);
+        Some(index)
+    }
+
+    fn name(&mut self) -> Option<Cow<'a, str>> {
         if !self.take("\"") {
             let (name, rest) = self.rest.split_at(self.rest.find(')')?);
             self.rest = rest;
-            return Some(name.trim().to_owned()).filter(|name| !name.is_empty());
+            return Some(name.trim()).filter(|name| !name.is_empty()).map(Cow::Borrowed);
         }
         let (mut name, mut characters) = (String::new(), self.rest.chars());
         loop {
@@ -206,11 +173,12 @@ impl Parser<'_> {
             }
         }
         self.rest = characters.as_str();
-        Some(name)
+        Some(name.into())
     }
 
     fn take(&mut self, word: &str) -> bool {
-        self.rest.trim_start().strip_prefix(word).inspect(|rest| self.rest = rest).is_some()
+        self.rest = self.rest.trim_start();
+        self.rest.strip_prefix(word).inspect(|rest| self.rest = rest).is_some()
     }
 }
 
@@ -230,12 +198,16 @@ mod tests {
     #[test]
     fn and_binds_closer_than_or_and_children_have_names_or_arns() {
         let state_of = |name: &str| Some(if name == "a \"b\"" { AlarmState::Alarm } else { AlarmState::Ok });
-        let holds = |text| parse(text).unwrap().holds(&state_of);
+        let holds = |text| {
+            let rule = parse(text).unwrap();
+            rule.holds(&rule.children().map(state_of).collect::<Vec<_>>(), &Steps::default()).unwrap()
+        };
+        assert!(holds(r#"OK(z) AND ALARM("a \"b\"") AND NOT (FALSE OR ALARM(z))"#));
         assert!(holds(r#"ALARM("a \"b\"") OR ALARM(c) AND FALSE"#));
         assert!(!holds(r#"(ALARM("a \"b\"") OR ALARM(c)) AND FALSE"#));
         assert!(holds("NOT ALARM( c ) AND NOT INSUFFICIENT_DATA(c) AND OK(c)"));
         let by_arn = parse("OK(arn:aws:cloudwatch:eu-west-1:000000000001:alarm:c)").unwrap();
-        assert_eq!(by_arn.children(), BTreeSet::from(["c"]));
+        assert!(by_arn.children().eq(["c"]));
     }
 
     #[test]

@@ -5,13 +5,19 @@ use std::fmt;
 use std::sync::Arc;
 
 use state::{Metric, Monitoring, Point, Series, SeriesKind};
-use types::{Decimal, Namespace, Timestamp};
+use types::{Decimal, Namespace, Steps, Timestamp};
 
+use crate::budget::{OverBudget, charge};
 use crate::number::float;
 
 const MINUTE_MS: u64 = 60_000;
 /// Different values that a period keeps for percentiles.
 const VALUES_PER_PERIOD: usize = 2_000;
+/// Steps to add a point to its period, and to merge one of its distinct values.
+const POINT_STEPS: usize = 128;
+const MERGE_STEPS: usize = 16;
+/// Steps to convert a decimal into a float.
+const FLOAT_STEPS: usize = 256;
 
 /// A number that stands for all values of a period.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -49,8 +55,22 @@ impl Statistic {
         })
     }
 
+    /// Returns whether the statistic needs the distinct values of a period.
+    pub const fn is_percentile(self) -> bool {
+        matches!(self, Self::Percentile(_))
+    }
+
     /// The statistic of a period; `None` for a percentile of values that are not known any more.
-    pub fn of(self, point: &Point) -> Option<f64> {
+    ///
+    /// # Errors
+    /// [`OverBudget`].
+    pub fn of(self, point: &Point, steps: &Steps) -> Result<Option<f64>, OverBudget> {
+        let values = if self.is_percentile() { point.values.len() } else { 0 };
+        charge(steps, FLOAT_STEPS * (2 + values))?;
+        Ok(self.compute(point))
+    }
+
+    fn compute(self, point: &Point) -> Option<f64> {
         Some(match self {
             Self::SampleCount => float(point.count),
             Self::Average => float(point.sum) / float(point.count),
@@ -91,29 +111,42 @@ pub fn series_of<'a>(
 }
 
 /// The periods of a series that have data, oldest first. The first period begins at the start of `range`, and a gauge
-/// has values up to `now`. The caller bounds the number of periods.
+/// has values up to `now`. Merging distinct values dominates the cost, so they are kept only `for_percentiles`.
+///
+/// # Errors
+/// [`OverBudget`].
 pub fn periods(
     all: &Monitoring,
     series: &Series,
     range: (Timestamp, Timestamp),
     period_seconds: u32,
     now: Timestamp,
-) -> Vec<Point> {
+    for_percentiles: bool,
+    steps: &Steps,
+) -> Result<Vec<Point>, OverBudget> {
     let (from, until) = range;
     let period_ms = u64::from(period_seconds.max(1)) * 1_000;
     let start_of = |at: Timestamp| from.as_millis() + (at.as_millis() - from.as_millis()) / period_ms * period_ms;
     let mut periods: BTreeMap<u64, Point> = BTreeMap::new();
     let mut add = |point: &Point| {
         let start = start_of(point.at);
-        let period = periods.entry(start).and_modify(|period| period.add_keeping(point, VALUES_PER_PERIOD));
-        period.or_insert_with(|| Point { at: Timestamp::from_millis(start), ..point.clone() });
+        let values = if for_percentiles { point.values.clone() } else { Vec::new() };
+        let point = Point { at: Timestamp::from_millis(start), values, ..*point };
+        let merged = point.values.len() + periods.get(&start).map_or(0, |period| period.values.len());
+        charge(steps, POINT_STEPS + MERGE_STEPS * merged)?;
+        let most_values = if for_percentiles { VALUES_PER_PERIOD } else { 0 };
+        periods.entry(start).and_modify(|period| period.add_keeping(&point, most_values)).or_insert(point);
+        Ok::<(), OverBudget>(())
     };
+    // Finding the first point scans one stored record of each tier.
+    charge(steps, 32 * POINT_STEPS)?;
     if series.kind != SeriesKind::Gauge {
-        all.points(series.uid, from, until).for_each(add);
-        return periods.into_values().collect();
+        all.points(series.uid, from, until).try_for_each(add)?;
+        return Ok(periods.into_values().collect());
     }
     let mut changes: Vec<&Point> = all.point_before(series.uid, from).into_iter().collect();
     changes.extend(all.points(series.uid, from, until));
+    charge(steps, MERGE_STEPS * changes.len())?;
     changes.sort_by_key(|point| point.at);
     let last = until.min(now.next()).as_millis();
     let ends = changes.iter().skip(1).map(|next| next.at.as_millis().min(last)).chain([last]);
@@ -123,11 +156,11 @@ pub fn periods(
         while minute < end {
             let at = Timestamp::from_millis(minute);
             let minutes = (end.min(start_of(at) + period_ms) - minute).div_ceil(MINUTE_MS);
-            add(&Point::of(at, point.min, minutes));
+            add(&Point::of(at, point.min, minutes))?;
             minute += minutes * MINUTE_MS;
         }
     }
-    periods.into_values().collect()
+    Ok(periods.into_values().collect())
 }
 
 #[cfg(test)]
@@ -138,7 +171,7 @@ mod tests {
     fn statistics_are_those_of_the_values() {
         let mut point = Point::of(Timestamp::ZERO, 1.into(), 1);
         (2..=100).for_each(|value| point.add(&Point::of(Timestamp::ZERO, value.into(), 1)));
-        let of = |name| Statistic::parse(name).unwrap().of(&point).unwrap();
+        let of = |name| Statistic::parse(name).unwrap().compute(&point).unwrap();
         let names = ["SampleCount", "Average", "Sum", "Minimum", "Maximum", "p0", "p50", "p99.5", "p100"];
         assert_eq!(names.map(of), [100.0, 50.5, 5_050.0, 1.0, 100.0, 1.0, 50.0, 100.0, 100.0]);
         assert!(["sum", "p", "p101", "p-1", "tm99"].into_iter().all(|name| Statistic::parse(name).is_none()));
@@ -148,6 +181,9 @@ mod tests {
     fn a_point_with_too_many_values_has_no_percentiles() {
         let mut point = Point::of(Timestamp::ZERO, 0.into(), 1);
         (1..=150).for_each(|value| point.add(&Point::of(Timestamp::ZERO, value.into(), 1)));
-        assert_eq!((Statistic::Percentile(50.0).of(&point), Statistic::Maximum.of(&point)), (None, Some(150.0)));
+        assert_eq!(
+            (Statistic::Percentile(50.0).compute(&point), Statistic::Maximum.compute(&point)),
+            (None, Some(150.0))
+        );
     }
 }

@@ -2,16 +2,17 @@
 //!
 //! Every request passes here once, on the node that answered it and behind its answer.
 
+mod filters;
+
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use audit::{ActorKind, IN_BATCH, Kind, Located, Record};
-use serde_json::Value;
-use state::{CountRecords, CountedCalls, Datum, Dimension, Metric, MetricFilter, Point, SeriesKind, State, UsageGroup};
+use state::{CountRecords, CountedCalls, Datum, Dimension, Metric, Point, SeriesKind, State, UsageGroup};
 use types::{AccountId, Decimal, ErrorCode, Month, Namespace, NodeId, Region, SecretArn, Timestamp};
 
-use crate::number::decimal;
-use crate::pattern::{Pattern, Selector, Text};
+pub use self::filters::FilterBudgets;
+use self::filters::{Filter, Filtered, Filters};
 use crate::words::NO_UNIT;
 
 /// The namespace of the metrics that Conclave has beside those of AWS.
@@ -20,8 +21,6 @@ pub(crate) const SECURITY: &str = "Conclave/Security";
 const REPORT_BYTES: usize = 384 << 10;
 /// Bytes of an entry of a report beside its texts.
 const ENTRY_BYTES: usize = 160;
-/// Bytes of a dimension's value that a filter takes from a record.
-const DIMENSION_BYTES: usize = 255;
 const MINUTE_MS: u64 = 60_000;
 
 /// Services by their names in actions and in metrics.
@@ -52,8 +51,9 @@ const FREE: [ErrorCode; 4] =
 #[derive(Debug)]
 pub struct Tally<'a> {
     state: &'a State,
+    regions: &'a [Region],
     minutes: HashMap<(AccountId, u64), Vec<Minute>>,
-    filters: BTreeMap<Namespace, Arc<[Filter]>>,
+    filters: Filters<'a>,
     bytes: usize,
 }
 
@@ -67,23 +67,17 @@ struct Minute {
     calls: HashMap<String, u64>,
     /// Events of [`SECURITY`] by metric and service.
     events: BTreeMap<(&'static str, &'static str), u64>,
-    /// Points of filters by metric and unit.
-    filtered: BTreeMap<(Metric, Arc<str>), Point>,
+    filtered: Filtered,
     charged: u64,
     by_principal: HashMap<String, u64>,
     by_tag: HashMap<(Arc<str>, Arc<str>), u64>,
 }
 
-#[derive(Debug)]
-struct Filter {
-    stored: Arc<MetricFilter>,
-    pattern: Pattern,
-}
-
 impl<'a> Tally<'a> {
-    /// Empty sums. The state has the filters, and the tags of secrets.
-    pub fn new(state: &'a State) -> Self {
-        Self { state, minutes: HashMap::new(), filters: BTreeMap::new(), bytes: 0 }
+    /// Creates empty sums. `state` supplies the filters and the tags of secrets. `regions` are the regions that the
+    /// cluster serves, the default one first.
+    pub fn new(state: &'a State, regions: &'a [Region], budgets: &'a mut FilterBudgets) -> Self {
+        Self { state, regions, minutes: HashMap::new(), filters: Filters::new(state, budgets), bytes: 0 }
     }
 
     /// Returns whether the report is as large as one should be.
@@ -91,14 +85,45 @@ impl<'a> Tally<'a> {
         self.bytes >= REPORT_BYTES
     }
 
+    /// Returns the number of points that metric filters have lost, by account and reason.
+    pub fn dropped_points(&self) -> BTreeMap<(AccountId, &'static str), u64> {
+        let mut sums = BTreeMap::new();
+        for minute in self.minutes.values().flatten() {
+            for (reason, count) in &minute.filtered.dropped {
+                *sums.entry((minute.home.account, *reason)).or_default() += count;
+            }
+        }
+        sums
+    }
+
     /// Adds a record.
+    ///
+    /// The sender of a rejected request chooses its region freely, so only served regions become keys. A request for
+    /// any other region counts towards the security events of the default region, and nothing else.
     pub fn add(&mut self, located: &Located) {
         let (record, state) = (&located.record, self.state);
-        let Some(minute) = self.minute(record) else { return };
+        let served = self.regions.iter().find(|region| region.as_str() == record.region);
+        let (Some(account), Some(region)) = (record.account, served.or(self.regions.first())) else { return };
+        if !state.is_open(account) && !is_charged(record) {
+            return;
+        }
+        let start = record.time.as_millis() / MINUTE_MS * MINUTE_MS;
+        let minutes = self.minutes.entry((account, start)).or_default();
+        let position = minutes.iter().position(|minute| minute.home.region == *region).unwrap_or_else(|| {
+            let home = Namespace { account, region: region.clone() };
+            minutes.push(Minute::new(self.filters.of(&home), home, Timestamp::from_millis(start)));
+            self.bytes += ENTRY_BYTES;
+            minutes.len() - 1
+        });
+        let minute = &mut minutes[position];
+        self.bytes += minute.add_events(record);
+        if served.is_none() {
+            return;
+        }
         let is_own_call = record.kind == Kind::Call
             && record.actor.kind != ActorKind::OtherAccount
             && !record.details.iter().any(|(name, _)| name == IN_BATCH);
-        let mut bytes = minute.add_events(record) + minute.add_filtered(located);
+        let mut bytes = self.filters.apply(&minute.filters, located, minute.at, &mut minute.filtered);
         if is_own_call {
             bytes += count(&mut minute.calls, &record.action, record.count);
             if is_charged(record) {
@@ -106,34 +131,6 @@ impl<'a> Tally<'a> {
             }
         }
         self.bytes += bytes;
-    }
-
-    fn minute(&mut self, record: &Record) -> Option<&mut Minute> {
-        let (account, start) = (record.account?, record.time.as_millis() / MINUTE_MS * MINUTE_MS);
-        let regions = self.minutes.entry((account, start)).or_default();
-        if let Some(place) = regions.iter().position(|minute| minute.home.region.as_str() == record.region) {
-            return regions.get_mut(place);
-        }
-        let home = Namespace { account, region: Region::parse(&record.region).ok()? };
-        let filters = self.filters.entry(home.clone()).or_insert_with(|| {
-            let parsed = |stored: &Arc<MetricFilter>| {
-                Some(Filter { stored: stored.clone(), pattern: Pattern::parse(&stored.terms.pattern).ok()? })
-            };
-            self.state.monitoring().filters_from(&home, "").filter_map(parsed).collect()
-        });
-        self.bytes += ENTRY_BYTES;
-        regions.push(Minute {
-            home,
-            at: Timestamp::from_millis(start),
-            filters: filters.clone(),
-            calls: HashMap::new(),
-            events: BTreeMap::new(),
-            filtered: BTreeMap::new(),
-            charged: 0,
-            by_principal: HashMap::new(),
-            by_tag: HashMap::new(),
-        });
-        regions.last_mut()
     }
 
     /// The report of the records of a node behind `after`, the last of which is `through`.
@@ -148,6 +145,20 @@ impl<'a> Tally<'a> {
 
 /// The methods that add something return the bytes by which the report grows.
 impl Minute {
+    fn new(filters: Arc<[Filter]>, home: Namespace, at: Timestamp) -> Self {
+        Self {
+            home,
+            at,
+            filters,
+            calls: HashMap::new(),
+            events: BTreeMap::new(),
+            filtered: Filtered::default(),
+            charged: 0,
+            by_principal: HashMap::new(),
+            by_tag: HashMap::new(),
+        }
+    }
+
     fn add_events(&mut self, record: &Record) -> usize {
         let (name, known) = (record.name(), self.events.len());
         let (code, message) = record.failure.as_ref().map_or(("", ""), |failure| (&failure.code, &failure.message));
@@ -165,27 +176,6 @@ impl Minute {
             *self.events.entry((metric, service_of(&record.action).unwrap_or("Conclave"))).or_default() += record.count;
         }
         2 * ENTRY_BYTES * (self.events.len() - known)
-    }
-
-    fn add_filtered(&mut self, located: &Located) -> usize {
-        let (text, mut bytes) = (Text::of_record(located), 0);
-        for filter in self.filters.iter().filter(|filter| filter.stored.created <= located.record.time) {
-            let Some((metric, value)) = filter.point_of(&text) else { continue };
-            let unit = filter.stored.terms.unit.clone().unwrap_or_else(|| NO_UNIT.into());
-            let point = Point::of(self.at, value, located.record.count);
-            let texts = metric.dimensions.iter().map(|one| one.name.len() + one.value.len()).sum::<usize>();
-            let entry_bytes = ENTRY_BYTES + metric.namespace.len() + metric.name.len() + texts;
-            let known = self.filtered.entry((metric, unit)).and_modify(|known| {
-                let values = known.values.len();
-                known.add(&point);
-                bytes += 40 * known.values.len().saturating_sub(values);
-            });
-            known.or_insert_with(|| {
-                bytes += entry_bytes;
-                point
-            });
-        }
-        bytes
     }
 
     fn charge(&mut self, record: &Record, state: &State) -> usize {
@@ -221,7 +211,13 @@ impl Minute {
                 add(metric(SECURITY, name, dimensions), "Count".into(), SeriesKind::Counter, point);
             }
         }
-        filtered.into_iter().for_each(|((metric, unit), point)| add(metric, unit, SeriesKind::Custom, point));
+        for (reason, count) in filtered.dropped {
+            for dimensions in [&[][..], &[("Reason", reason)]] {
+                let point = Point::of(at, Decimal::ONE, count);
+                add(metric(SECURITY, "DroppedFilterPoints", dimensions), "Count".into(), SeriesKind::Counter, point);
+            }
+        }
+        filtered.points.into_iter().for_each(|((metric, unit), point)| add(metric, unit, SeriesKind::Custom, point));
 
         let all = (charged > 0).then(|| (UsageGroup::All, "".into(), charged));
         let principals = by_principal.into_iter().map(|(arn, calls)| (UsageGroup::Principal, arn.into(), calls));
@@ -229,28 +225,6 @@ impl Minute {
         let counted =
             |(group, name, calls)| CountedCalls { home: home.clone(), month: Month::of(at), group, name, calls };
         report.calls.extend(all.into_iter().chain(principals).chain(tags).map(counted));
-    }
-}
-
-impl Filter {
-    /// The metric and the value that a record adds; `None` if it adds nothing.
-    fn point_of(&self, text: &Text<'_>) -> Option<(Metric, Decimal)> {
-        let terms = &self.stored.terms;
-        if !self.pattern.matches(text) {
-            return Some((terms.metric.clone(), Decimal::parse(terms.default_value.as_ref()?)?));
-        }
-        let member = |place: &str| Some(text.select(&Selector::parse(place)?).pop()?.into_owned());
-        let value = Decimal::parse(&terms.value).or_else(|| decimal(member(&terms.value)?.as_f64()?))?;
-        let filled = |dimension: &Dimension| {
-            let value = match member(&dimension.value)? {
-                Value::String(text) => text,
-                other => other.to_string(),
-            };
-            let value = &value[..value.floor_char_boundary(DIMENSION_BYTES)];
-            Some(Dimension { name: dimension.name.clone(), value: value.into() })
-        };
-        let dimensions = terms.metric.dimensions.iter().map(filled).collect::<Option<_>>()?;
-        Some((Metric { dimensions, ..terms.metric.clone() }, value))
     }
 }
 

@@ -1,15 +1,16 @@
 //! Operations that list alarms and their history.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use ::monitoring::{COMPARISONS, MISSING_DATA, STATES, Statistic, children_of, word_of};
+use ::monitoring::{COMPARISONS, MISSING_DATA, OverBudget, RuleCache, STATES, Statistic, word_of};
 use api::{Output, Told, Writer, answers};
 use state::{Alarm, AlarmEvent, AlarmEventKind, AlarmState, Metric, MetricWatch, Watched};
-use types::{ApiError, Namespace, Timestamp};
+use types::{ApiError, Namespace, Steps, Timestamp};
 
 use super::alarms::NAMES;
-use super::shape::{self, NAME, bad_token, page, page_size, told_dimensions};
+use super::shape::{
+    self, NAME, bad_token, metric_bytes, over_budget, page, page_length, page_size, refused, told_dimensions,
+};
 use super::use_case;
 use crate::api::monitoring::{DescribeAlarmHistoryInput, DescribeAlarmsForMetricInput, DescribeAlarmsInput};
 use crate::authorize::Authorized;
@@ -18,6 +19,10 @@ use crate::door::{Read, View};
 use crate::shape::Constraints;
 
 const PAGE: u16 = 100;
+/// Steps to compare an alarm with a query, apart from its rule and its metric.
+const ALARM_STEPS: u64 = 1_024;
+/// Bytes of the alarms in a response to DescribeAlarmsForMetric, which has no pages.
+const UNPAGED_BYTES: usize = 4 << 20;
 /// The types of alarms, and whether they are composite. The cluster has no alarms on logs.
 const TYPES: [(&str, Option<bool>); 3] =
     [("CompositeAlarm", Some(true)), ("MetricAlarm", Some(false)), ("LogAlarm", None)];
@@ -56,7 +61,9 @@ pub(crate) struct AlarmsQuery {
 
 fn types(constraints: &mut Constraints, given: Option<Vec<String>>, default: &[bool]) -> Vec<bool> {
     let Some(given) = given.filter(|given| !given.is_empty()) else { return default.to_vec() };
-    given.iter().filter_map(|word| constraints.one_of("alarmTypes", Some(word), &TYPES).flatten()).collect()
+    let named: Vec<_> =
+        given.iter().filter_map(|word| constraints.one_of("alarmTypes", Some(word), &TYPES).flatten()).collect();
+    [false, true].into_iter().filter(|is_composite| named.contains(is_composite)).collect()
 }
 
 fn alarms_query(input: DescribeAlarmsInput, _: &Namespace) -> Result<AlarmsQuery, ApiError> {
@@ -77,28 +84,59 @@ fn alarms_query(input: DescribeAlarmsInput, _: &Namespace) -> Result<AlarmsQuery
     constraints.finish().map(|()| query)
 }
 
-impl Read for DescribeAlarms {
-    async fn act(query: Authorized<'_, AlarmsQuery>, view: &View<'_>) -> Result<Alarms, ApiError> {
-        let all = view.state().monitoring();
-        let children: Option<BTreeSet<u64>> = query.children_of.as_ref().map(|name| {
-            let parent = all.alarm(&view.namespace, name);
-            parent.into_iter().flat_map(|parent| children_of(all, parent)).map(|child| child.uid).collect()
-        });
-        let has_action = |alarm: &Alarm, start: &str| {
+impl AlarmsQuery {
+    /// Applies every condition but `children_of`.
+    fn selects(&self, alarm: &Alarm, rules: &RuleCache, steps: &Steps) -> Result<bool, OverBudget> {
+        steps.take(ALARM_STEPS);
+        let has_action = |start: &String| {
             STATES.iter().flat_map(|(_, state)| alarm.terms.actions(*state)).any(|action| action.starts_with(start))
         };
-        let has_child = |alarm: &Alarm, name: &str| children_of(all, alarm).iter().any(|child| *child.name == *name);
-        let is_wanted = |alarm: &&Arc<Alarm>| {
-            alarm.name.starts_with(&query.prefix)
-                && (query.names.is_empty() || query.names.iter().any(|name| **name == *alarm.name))
-                && query.types.contains(&alarm.is_composite())
-                && query.state.is_none_or(|state| state == alarm.status.value)
-                && query.action_prefix.as_ref().is_none_or(|start| has_action(alarm, start))
-                && children.as_ref().is_none_or(|children| children.contains(&alarm.uid))
-                && query.parents_of.as_ref().is_none_or(|name| has_child(alarm, name))
-        };
-        let wanted = all.alarms_from(&view.namespace, &query.from).filter(is_wanted);
-        let (found, next_token) = page(wanted, query.size, |alarm| shape::token(&alarm.name));
+        let is_selected = alarm.name.starts_with(&self.prefix)
+            && (self.names.is_empty() || self.names.iter().any(|name| **name == *alarm.name))
+            && self.types.contains(&alarm.is_composite())
+            && self.state.is_none_or(|state| state == alarm.status.value)
+            && self.action_prefix.as_ref().is_none_or(has_action);
+        match &self.parents_of {
+            Some(child) if is_selected => {
+                rules.rule(alarm, steps)?.map_or(Ok(false), |rule| rule.has_child(child, steps))
+            }
+            _ => Ok(is_selected),
+        }
+    }
+}
+
+/// Returns the bytes of an alarm's texts of variable length, apart from its actions.
+fn alarm_bytes(alarm: &Alarm) -> usize {
+    let watched = match &alarm.terms.watched {
+        Watched::Metric(watch) => metric_bytes(&watch.metric),
+        Watched::Rule(rule) => rule.len(),
+    };
+    let optional = [&alarm.terms.description, &alarm.status.reason_data].into_iter().flatten();
+    watched + alarm.name.len() + alarm.status.reason.len() + optional.map(|text| text.len()).sum::<usize>()
+}
+
+impl Read for DescribeAlarms {
+    async fn act(query: Authorized<'_, AlarmsQuery>, view: &View<'_>) -> Result<Alarms, ApiError> {
+        let (all, steps, empty) = (view.state().monitoring(), &view.work.steps, RuleCache::default());
+        let rules = view.monitor.map_or(&empty, |monitor| &monitor.rules);
+        let parent = query.children_of.as_ref().and_then(|name| all.alarm(&view.namespace, name));
+        let parent_rule = parent.map_or(Ok(None), |parent| rules.rule(parent, steps)).map_err(over_budget)?;
+        let mut wanted = Vec::new();
+        for alarm in all.alarms_from(&view.namespace, &query.from) {
+            let is_child = match &parent_rule {
+                Some(rule) => rule.has_child(&alarm.name, steps).map_err(over_budget)?,
+                None => query.children_of.is_none(),
+            };
+            if is_child && query.selects(alarm, rules, steps).map_err(over_budget)? {
+                wanted.push(alarm);
+            }
+            if wanted.len() > query.size {
+                break;
+            }
+            view.work.pause().await?;
+        }
+        let length = page_length(wanted.iter().map(|alarm| alarm_bytes(alarm)), query.size);
+        let (found, next_token) = page(wanted.into_iter(), length, |alarm| shape::token(&alarm.name));
         let (composite, on_metrics) = found.into_iter().cloned().map(Described).partition(|one| one.0.is_composite());
         Ok(Alarms { composite, on_metrics, next_token })
     }
@@ -123,15 +161,26 @@ fn metric_query(input: DescribeAlarmsForMetricInput, _: &Namespace) -> Result<Me
 
 impl Read for DescribeAlarmsForMetric {
     async fn act(query: Authorized<'_, MetricQuery>, view: &View<'_>) -> Result<AlarmsOfMetric, ApiError> {
-        let is_wanted = |alarm: &&Arc<Alarm>| {
+        let is_wanted = |alarm: &Alarm| {
             let Watched::Metric(watch) = &alarm.terms.watched else { return false };
+            view.work.steps.take(ALARM_STEPS + metric_bytes(&watch.metric) as u64);
             watch.metric.clone().sorted() == query.metric
                 && query.statistic.is_none_or(|statistic| Statistic::parse(&watch.statistic) == Some(statistic))
                 && query.period.is_none_or(|period| period == i64::from(watch.period_seconds))
                 && (query.unit.is_none() || query.unit == watch.unit)
         };
-        let all = view.state().monitoring().alarms_from(&view.namespace, "");
-        Ok(AlarmsOfMetric(all.filter(is_wanted).cloned().map(Described).collect()))
+        let (mut found, mut bytes) = (Vec::new(), 0);
+        for alarm in view.state().monitoring().alarms_from(&view.namespace, "") {
+            if is_wanted(alarm) {
+                bytes += alarm_bytes(alarm);
+                found.push(Described(alarm.clone()));
+            }
+            view.work.pause().await?;
+        }
+        if bytes > UNPAGED_BYTES {
+            return Err(refused("The alarms on this metric are too large for one response. Use DescribeAlarms."));
+        }
+        Ok(AlarmsOfMetric(found))
     }
 }
 
@@ -165,6 +214,7 @@ impl Read for DescribeAlarmHistory {
     async fn act(query: Authorized<'_, HistoryQuery>, view: &View<'_>) -> Result<History, ApiError> {
         let is_left = |sequence: u64, from: u64| if query.is_ascending { sequence >= from } else { sequence <= from };
         let is_wanted = |event: &&Arc<AlarmEvent>| {
+            view.work.steps.take(32);
             query.alarm.as_ref().is_none_or(|name| **name == *event.alarm)
                 && query.types.contains(&event.is_composite)
                 && query.kind.is_none_or(|kind| kind == event.kind)

@@ -3,12 +3,11 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use ::monitoring::{
-    COMPARISONS, MISSING_DATA, NewState, Rule, STATES, Statistic, children_of, leads_to, parents_after,
-};
+use ::monitoring::{COMPARISONS, MISSING_DATA, NewState, STATES, Statistic};
 use state::{Alarm, AlarmChange, AlarmEdit, AlarmTerms, Command, EditAlarms, MetricWatch, NewAlarm, Watched};
 use types::{AccountId, ApiError, ErrorCode, Namespace, Region};
 
+use super::rules::{changed_parents, check_rule, check_unreferenced};
 use super::shape::{self, NAME, refused};
 use super::subject::{On, Subject};
 use super::topics::is_topic_name;
@@ -25,8 +24,6 @@ use crate::shape::Constraints;
 const ACTIONS: usize = 5;
 /// Alarms that one request names.
 pub(super) const NAMES: usize = 100;
-/// Composite alarms that change together with a child. The leader's next evaluation changes the others.
-const PARENTS_AT_ONCE: usize = 16;
 const HOUR: i64 = 60 * 60;
 
 use_case! {
@@ -205,17 +202,6 @@ fn put(request: &On<AlarmTerms>, view: &View<'_>) -> Result<Option<Command>, Api
     Ok(edit(view, vec![AlarmEdit { name, decided_on: known.map_or(0, |known| known.changed_at), change }]))
 }
 
-/// Refuses a rule that could never be evaluated.
-fn check_rule(text: &str, name: &str, view: &View<'_>) -> Result<(), ApiError> {
-    let (all, rule) = (view.state().monitoring(), Rule::parse(text, &view.namespace).map_err(refused)?);
-    let find = |child: &str| {
-        all.alarm(&view.namespace, child)
-            .ok_or_else(|| refused(format!("The alarm {child} of the rule does not exist.")))
-    };
-    let children = rule.children().into_iter().map(find).collect::<Result<_, _>>()?;
-    if leads_to(all, children, name) { Err(refused("The rule leads back to its own alarm.")) } else { Ok(()) }
-}
-
 fn new_state(input: SetAlarmStateInput, home: &Namespace) -> Result<On<NewState>, ApiError> {
     let mut constraints = Constraints::default();
     let name = constraints.required("alarmName", input.alarm_name, NAME);
@@ -234,10 +220,9 @@ fn set_state(request: &On<NewState>, view: &View<'_>) -> Result<Option<Command>,
     // AWS sends no message.
     let alarm = request.subject.find_alarm(view).ok_or_else(|| ApiError::new(ErrorCode::NotFound, ""))?;
     // Composite alarms follow in the same change, so that they miss no state that lasts only a moment.
-    let parents =
-        parents_after(view.state().monitoring(), alarm, (request.asked.value, view.now)).take(PARENTS_AT_ONCE);
-    let changes = [(alarm, request.asked.clone())].into_iter().chain(parents);
-    Ok(edit(view, changes.map(|(alarm, next)| next.edit(alarm, new_id(), view.now)).collect()))
+    let parents = changed_parents(alarm, request.asked.value, view);
+    let changes = [(alarm.clone(), request.asked.clone())].into_iter().chain(parents);
+    Ok(edit(view, changes.map(|(alarm, next)| next.edit(&alarm, new_id(), view.now)).collect()))
 }
 
 fn named(names: Option<Vec<String>>, home: &Namespace) -> Result<Named, ApiError> {
@@ -262,13 +247,8 @@ fn enable(request: &Named, view: &View<'_>, action: Action, is_on: bool) -> Resu
 }
 
 fn delete(request: &Named, view: &View<'_>) -> Result<Option<Command>, ApiError> {
-    let (all, gone) = (view.state().monitoring(), known(request, view, Action::DeleteAlarms)?);
-    let is_gone = |alarm: &Alarm| gone.iter().any(|gone| gone.uid == alarm.uid);
-    for parent in all.alarms_from(&view.namespace, "").filter(|alarm| alarm.is_composite() && !is_gone(alarm)) {
-        if let Some(child) = children_of(all, parent).into_iter().find(|child| is_gone(child)) {
-            return Err(refused(format!("The alarm {} is in the rule of the alarm {}.", child.name, parent.name)));
-        }
-    }
+    let gone = known(request, view, Action::DeleteAlarms)?;
+    check_unreferenced(&gone, view)?;
     Ok(edit(view, gone.iter().map(|alarm| alarm.edit(AlarmChange::Delete)).collect()))
 }
 

@@ -6,10 +6,10 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use ::monitoring::Tally;
+use ::monitoring::{FilterBudgets, Tally};
 use audit::{Trail, Unavailable};
 use consensus::Replica;
-use state::{Command, CountRecords, State};
+use state::{Command, CountRecords};
 use types::NodeId;
 
 use super::propose;
@@ -38,16 +38,21 @@ pub(super) async fn run(door: Weak<Door<Replica>>) {
 
 /// Reports the records of a node up to `end`, unless something fails. The next turn goes on where the state is.
 pub(crate) async fn count(door: &Door<impl Replicated>, node: NodeId, end: u64) {
-    let mut reported = 0;
+    let (mut reported, mut budgets) = (0, FilterBudgets::default());
     loop {
         let published = door.replicated.local_state();
         let after = published.state.monitoring().counted_through(node).max(reported);
         if !published.state.is_monitored() || after >= end {
             return;
         }
-        let trail = door.recording.trail.clone();
-        let report = match tasks::blocking(move || tally(&trail, &published.state, node, after)).await {
-            Ok(Ok(report)) if report.through > after => report,
+        let (trail, regions) = (door.recording.trail.clone(), door.regions.clone());
+        let counted = tasks::blocking(move || {
+            let report = tally(&trail, Tally::new(&published.state, &regions, &mut budgets), node, after);
+            report.map(|report| (report, budgets))
+        });
+        let report;
+        (report, budgets) = match counted.await {
+            Ok(Ok((report, budgets))) if report.through > after => (report, budgets),
             Ok(Err(reason)) => {
                 return tracing::warn!(%node, %reason, "requests are not counted: the audit trail cannot be read");
             }
@@ -60,11 +65,13 @@ pub(crate) async fn count(door: &Door<impl Replicated>, node: NodeId, end: u64) 
     }
 }
 
-fn tally(trail: &Arc<dyn Trail>, state: &State, node: NodeId, after: u64) -> Result<CountRecords, Unavailable> {
-    let mut tally = Tally::new(state);
+fn tally(trail: &Arc<dyn Trail>, mut tally: Tally<'_>, node: NodeId, after: u64) -> Result<CountRecords, Unavailable> {
     let through = trail.each_after(node, after, &mut |located| {
         tally.add(located);
         !tally.is_full() && located.place.sequence - after < RECORDS_AT_ONCE
     })?;
+    for ((account, reason), count) in tally.dropped_points() {
+        tracing::warn!(%account, reason, count, "metric filters have dropped points");
+    }
     Ok(tally.into_report(node, after, through))
 }

@@ -1,144 +1,149 @@
 //! The leader's loop that sends messages.
 //!
-//! Each subscription gets one message at a time, in the order in which they were published. A receiver that is down
-//! delays no other one. A message that has failed three times lets later ones pass, and is given up after a day.
+//! The loop starts a courier task for each subscription with waiting messages (`courier.rs`), and records the
+//! deliveries that couriers complete. It looks at each message once, however long the message waits.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-use ::monitoring::FilterPolicy;
+use ::monitoring::Gauge;
 use consensus::Replica;
-use state::{Command, Delivery, NoteDeliveries, Notice, State, Subscription, Topic};
+use state::{Command, NoteDeliveries, PutPoints, State};
+use tokio::sync::mpsc;
 use tokio::task::JoinSet;
-use types::{Timestamp, limits};
+use types::limits;
 
+use super::courier::{Completed, Couriers, Route};
 use super::propose;
 use super::receivers::Receivers;
 use crate::door::Door;
 use crate::replicated::Replicated;
 
-const LOOK_EVERY: Duration = Duration::from_millis(250);
-/// Messages that are on their way at once.
-const AT_ONCE: usize = 64;
-/// Tries that follow each other after the short pause. Source: the default delivery policy of SNS.
-const FIRST_TRIES: u32 = 3;
-const SHORT_PAUSE: Duration = Duration::from_secs(20);
-const LONG_PAUSE: Duration = Duration::from_secs(5 * 60);
-const KEPT_DAYS: u32 = 1;
-/// Deliveries that one command notes.
-const NOTED_AT_ONCE: usize = 1_000;
-
-/// The deliveries of one term of leadership. Dropping it ends those that are under way.
-#[derive(Default)]
-struct Post {
-    term: u64,
-    sending: JoinSet<(Delivery, Result<(), String>)>,
-    /// Subscriptions that have a message under way (`None`), or rest until some time.
-    busy: BTreeMap<Arc<str>, Option<Instant>>,
-    failures: BTreeMap<Delivery, u32>,
-    /// Deliveries that have ended, and that the state does not know of yet.
-    done: BTreeSet<Delivery>,
-}
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// Deliveries that one command records.
+const BATCH: usize = 1_000;
+/// Deliveries that the loop dispatches before it lets other tasks run.
+const DISPATCHES_PER_TURN: usize = 64;
 
 /// Works until the service is gone, whenever this node leads.
 pub(super) async fn run(door: Weak<Door<Replica>>, receivers: Arc<Receivers>) {
-    let mut post = Post::default();
+    let mut current: Option<Dispatcher> = None;
     loop {
-        tokio::select! {
-            Some(Ok((delivery, result))) = post.sending.join_next() => post.ended(delivery, result),
-            () = tokio::time::sleep(LOOK_EVERY) => {}
+        match &mut current {
+            Some(dispatcher) => dispatcher.wait().await,
+            None => tokio::time::sleep(POLL_INTERVAL).await,
         }
         let Some(door) = door.upgrade() else { return };
         let local = door.replicated.local_state();
         // A restored cluster may hold messages that the one before it has sent.
         let has_work = local.state.monitoring().notices().next().is_some() && !local.state.is_held();
-        let Some(term) = door.replicated.leading_term().filter(|_| has_work) else {
-            post = Post::default();
-            continue;
-        };
-        if term != post.term {
-            // The leader before may have noted deliveries that this node has not applied yet.
-            if door.replicated.read_barrier(Instant::now() + limits::REQUEST_DEADLINE).await.is_ok() {
-                post = Post { term, ..Post::default() };
-            }
-            continue;
-        }
-        post.begin(&local.state, door.clock.now(), &receivers);
-        if !post.done.is_empty() {
-            let deliveries = post.done.iter().take(NOTED_AT_ONCE).cloned().collect();
-            propose(&door, Command::NoteDeliveries(NoteDeliveries { deliveries })).await;
-        }
-    }
-}
-
-/// The message that a subscription gets next.
-type Due<'a> = (u32, Delivery, &'a Arc<Topic>, &'a Subscription, &'a Arc<Notice>);
-
-impl Post {
-    /// Sends the next message of each subscription that is free.
-    fn begin(&mut self, state: &State, now: Timestamp, receivers: &Arc<Receivers>) {
-        self.busy.retain(|_, until| until.is_none_or(|until| until > Instant::now()));
-        let (were_done, mut failed) = (std::mem::take(&mut self.done), std::mem::take(&mut self.failures));
-        let mut next: BTreeMap<&str, Due<'_>> = BTreeMap::new();
-        for notice in state.monitoring().notices() {
-            let topic =
-                state.monitoring().topic(&notice.home, &notice.topic).filter(|_| state.is_open(notice.home.account));
-            for id in &notice.waiting {
-                let delivery = Delivery { home: notice.home.clone(), notice: notice.uid, subscription: id.clone() };
-                let receiver = topic.and_then(|topic| Some((topic, topic.subscription(id)?)));
-                let Some((topic, subscription)) = receiver.filter(|_| !were_done.contains(&delivery)) else {
-                    self.done.insert(delivery);
-                    continue;
-                };
-                let failures = failed.remove(&delivery).unwrap_or(0);
-                // The first try is made in any case: the message may only look old, by the clock of a former leader.
-                if failures > 0 && notice.at.plus_days(KEPT_DAYS) < now {
-                    tracing::error!(
-                        subscription = &**id,
-                        message = &*notice.text.id,
-                        "a message is given up after a day"
-                    );
-                    self.done.insert(delivery);
-                    continue;
-                }
-                self.failures.extend((failures > 0).then(|| (delivery.clone(), failures)));
-                let round = failures / FIRST_TRIES;
-                if self.busy.contains_key(id) || next.get(&**id).is_some_and(|(known, ..)| *known <= round) {
-                    continue;
-                }
-                match wants(subscription, notice) {
-                    true => drop(next.insert(id, (round, delivery, topic, subscription, notice))),
-                    false => drop(self.done.insert(delivery)),
-                }
-            }
-        }
-        for (_, delivery, topic, subscription, notice) in
-            next.into_values().take(AT_ONCE.saturating_sub(self.sending.len()))
+        let term = door.replicated.leading_term().filter(|_| has_work);
+        current = current.filter(|dispatcher| Some(dispatcher.term) == term && !dispatcher.has_failed);
+        if let Some(dispatcher) = &mut current {
+            dispatcher.dispatch(&local.state).await;
+            dispatcher.record(&door).await;
+        } else if let Some(term) = term
+            // The leader before may have recorded deliveries that this node has not applied yet.
+            && let Ok(published) = door.replicated.read_barrier(Instant::now() + limits::REQUEST_DEADLINE).await
         {
-            let (receivers, topic, subscription, notice) =
-                (receivers.clone(), topic.clone(), subscription.clone(), notice.clone());
-            self.busy.insert(subscription.id.clone(), None);
-            self.sending.spawn(async move { (delivery, receivers.send(&topic, &subscription, &notice).await) });
+            current.insert(Dispatcher::new(term, &door, receivers.clone())).dispatch(&published.state).await;
         }
-    }
-
-    fn ended(&mut self, delivery: Delivery, result: Result<(), String>) {
-        let subscription = delivery.subscription.clone();
-        let Err(reason) = result else {
-            self.busy.remove(&subscription);
-            self.done.insert(delivery);
-            return;
-        };
-        let failures = self.failures.entry(delivery).or_default();
-        *failures += 1;
-        let pause = if *failures <= FIRST_TRIES { SHORT_PAUSE } else { LONG_PAUSE };
-        tracing::warn!(subscription = &*subscription, reason, ?pause, "a receiver has not taken a message");
-        self.busy.insert(subscription, Some(Instant::now() + pause));
     }
 }
 
-fn wants(subscription: &Subscription, notice: &Notice) -> bool {
-    let policy = subscription.filter_policy.as_ref().and_then(|text| FilterPolicy::parse(text).ok());
-    policy.is_none_or(|policy| policy.wants(&notice.text, subscription.filters_body))
+/// The deliveries of one Raft term. Dropping it aborts those in flight.
+struct Dispatcher {
+    term: u64,
+    couriers: Arc<Couriers>,
+    tasks: JoinSet<Route>,
+    /// The subscriptions that have a courier, and whether a message has arrived since it started. Such a courier is
+    /// started again when it exits, because it may have decided to exit just before.
+    running: HashMap<Arc<str>, bool>,
+    /// The lowest message uid that has not been dispatched.
+    next_uid: u64,
+    completions: mpsc::Receiver<Completed>,
+    unrecorded: Vec<Completed>,
+    /// True if a courier has panicked.
+    has_failed: bool,
+}
+
+impl Dispatcher {
+    fn new(term: u64, door: &Arc<Door<Replica>>, receivers: Arc<Receivers>) -> Self {
+        let (completed, completions) = mpsc::channel(BATCH);
+        Self {
+            term,
+            couriers: Arc::new(Couriers::new(Arc::downgrade(door), receivers, completed)),
+            tasks: JoinSet::new(),
+            running: HashMap::new(),
+            next_uid: 0,
+            completions,
+            unrecorded: Vec::new(),
+            has_failed: false,
+        }
+    }
+
+    /// Waits until deliveries have completed, or it is time to look for new messages.
+    async fn wait(&mut self) {
+        let capacity = BATCH - self.unrecorded.len();
+        tokio::select! {
+            _ = self.completions.recv_many(&mut self.unrecorded, capacity), if capacity > 0 => {}
+            () = tokio::time::sleep(POLL_INTERVAL) => {}
+        }
+    }
+
+    /// Makes sure that every subscription with a new message has a courier.
+    async fn dispatch(&mut self, state: &State) {
+        while let Some(exited) = self.tasks.try_join_next() {
+            match exited {
+                Ok(route) if self.running.remove(&route.subscription) == Some(true) => self.start(route),
+                Ok(_) => {}
+                Err(_) => self.has_failed = true,
+            }
+        }
+        let new: Vec<_> = state.monitoring().notices().filter(|notice| notice.uid >= self.next_uid).collect();
+        let mut dispatched = 0;
+        for notice in new {
+            self.next_uid = self.next_uid.max(notice.uid + 1);
+            for id in &notice.waiting {
+                if let Some(has_news) = self.running.get_mut(id) {
+                    *has_news = true;
+                } else {
+                    self.start(Route {
+                        home: notice.home.clone(),
+                        topic: notice.topic.clone(),
+                        subscription: id.clone(),
+                    });
+                }
+            }
+            dispatched += notice.waiting.len();
+            if dispatched >= DISPATCHES_PER_TURN {
+                dispatched = 0;
+                tokio::task::yield_now().await;
+            }
+        }
+    }
+
+    fn start(&mut self, route: Route) {
+        self.running.insert(route.subscription.clone(), false);
+        self.tasks.spawn(self.couriers.clone().serve(route));
+    }
+
+    /// Removes completed deliveries from the state. After a failure they are kept for the next call.
+    async fn record(&mut self, door: &Door<Replica>) {
+        let deliveries: Vec<_> = self.unrecorded.iter().map(|completed| completed.delivery.clone()).collect();
+        if deliveries.is_empty() || !propose(door, Command::NoteDeliveries(NoteDeliveries { deliveries })).await {
+            return;
+        }
+        let mut unfiltered = HashMap::new();
+        for completed in self.unrecorded.drain(..).filter(|completed| completed.is_unfiltered) {
+            *unfiltered.entry(completed.delivery.home).or_insert(0) += 1;
+        }
+        for (home, count) in unfiltered {
+            let account = home.account;
+            tracing::warn!(%account, count, "messages were delivered unfiltered: a filter policy exceeds its step budget");
+            let data = vec![Gauge::UnfilteredMessages.reading(home, count, door.clock.now())];
+            propose(door, Command::PutPoints(PutPoints { account, data })).await;
+        }
+    }
 }

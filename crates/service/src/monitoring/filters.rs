@@ -9,8 +9,9 @@ use state::{Command, Dimension, FilterTerms, Metric, MetricFilter};
 use types::{ApiError, Decimal, ErrorCode, Namespace};
 
 use super::log_group::{group, pattern};
-use super::shape::{self, NAME, invalid, page, page_size};
+use super::shape::{self, NAME, invalid, over_budget, page, page_size};
 use super::subject::{LOG_GROUP, On};
+use super::workers::offload;
 use super::{plain_write, use_case};
 use crate::api::logs::{
     DeleteMetricFilterInput, DescribeMetricFiltersInput, PutMetricFilterInput, TestMetricFilterInput,
@@ -139,7 +140,7 @@ impl Read for DescribeMetricFilters {
 
 pub(crate) struct Trial {
     pattern: Pattern,
-    texts: Vec<String>,
+    texts: Arc<[String]>,
 }
 
 no_resource!(Trial);
@@ -148,13 +149,22 @@ fn trial(input: TestMetricFilterInput, _: &Namespace) -> Result<Trial, ApiError>
     let (mut constraints, texts) = (Constraints::default(), input.log_event_messages.unwrap_or_default());
     constraints.members("logEventMessages", Some(texts.len()), 1..=TESTED_TEXTS);
     constraints.finish()?;
-    Ok(Trial { pattern: pattern(&input.filter_pattern.unwrap_or_default())?, texts })
+    Ok(Trial { pattern: pattern(&input.filter_pattern.unwrap_or_default())?, texts: texts.into() })
 }
 
 impl Read for TestMetricFilter {
-    async fn act(trial: Authorized<'_, Trial>, _: &View<'_>) -> Result<Matches, ApiError> {
-        let found = (1..).zip(&trial.texts).filter(|(_, text)| trial.pattern.matches(&Text::new(text)));
-        Ok(Matches(found.map(|(number, text)| Match(number, text.clone())).collect()))
+    async fn act(trial: Authorized<'_, Trial>, view: &View<'_>) -> Result<Matches, ApiError> {
+        let (pattern, texts) = (trial.pattern.clone(), trial.texts.clone());
+        let tested = offload(view, move |steps| {
+            let mut found = Vec::new();
+            for (number, text) in (1..).zip(texts.iter()) {
+                if pattern.matches(&Text::new(text), steps).map_err(over_budget)? {
+                    found.push(Match(number, text.clone()));
+                }
+            }
+            Ok(Matches(found))
+        });
+        tested.await?
     }
 }
 

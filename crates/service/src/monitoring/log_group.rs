@@ -2,14 +2,15 @@
 
 use std::time::{Duration, Instant};
 
-use ::monitoring::{Pattern, Text};
+use ::monitoring::{OverBudget, Pattern, Text};
 use api::answers;
 use audit::{Located, Page, Place, Search};
-use types::{ApiError, ErrorCode, Namespace, Timestamp, limits};
+use types::{ApiError, ErrorCode, Namespace, Steps, Timestamp, limits};
 
-use super::shape::{invalid, page_size};
+use super::shape::{invalid, over_budget, page_size};
 use super::subject::{LOG_GROUP, On, Subject};
 use super::use_case;
+use super::workers::offload;
 use crate::api::logs::{DescribeLogGroupsInput, DescribeLogStreamsInput, FilterLogEventsInput};
 use crate::authorize::Authorized;
 use crate::cluster::no_resource;
@@ -94,6 +95,7 @@ impl Read for DescribeLogStreams {
     }
 }
 
+#[derive(Clone)]
 pub(crate) struct EventsQuery {
     has_stream: bool,
     /// The first and the last millisecond.
@@ -137,34 +139,61 @@ impl Read for FilterLogEvents {
         let earliest = now.saturating_sub(DAYS * 24 * 60 * 60 * 1_000).max(query.from);
         let from = query.after.map_or(earliest, |after| after.time.as_millis().max(earliest));
         let end = query.until.min(now.saturating_sub(ARRIVAL_MS));
-        let (mut windows, mut events, mut bytes) = (Windows { from, end, crowded: None }, Vec::new(), 0);
-        let ending = |events, Place { time, node, sequence }| {
-            Ok(Events { events, next_token: Some(format!("{}-{node}-{sequence}", time.as_millis())) })
-        };
+        let mut windows = Windows { from, end, crowded: None };
+        let mut scan =
+            Scan { query: query.clone(), stream: stream_of(&view.namespace), events: Vec::new(), bytes: 0, last: None };
         while query.has_stream && windows.from <= end {
             let (records, through) = windows.next(view).await?;
-            for located in records.iter().rev().filter(|located| query.after.is_none_or(|after| located.place > after))
-            {
-                let text = Text::of_record(located);
-                if !query.pattern.matches(&text) {
-                    continue;
-                }
-                bytes += text.as_str().len();
-                let (id, at, message) =
-                    (located.event_id.clone(), located.place.time.as_millis(), text.as_str().to_owned());
-                events.push(Event { stream: stream_of(&view.namespace), id, at, message });
-                if events.len() >= query.size || bytes >= limits::EVENTS_BYTES {
-                    return ending(events, located.place);
-                }
+            let scanned = offload(view, move |steps| (scan.add(&records, steps), scan));
+            let is_full;
+            (is_full, scan) = scanned.await?;
+            match (is_full, scan.last) {
+                // An exhausted budget ends the page, and the next request continues from there.
+                (Ok(true) | Err(OverBudget), Some(last)) => return Ok(scan.page_until(last)),
+                (Err(error), None) => return Err(over_budget(error)),
+                (Ok(_), _) => {}
             }
             if through < end && began.elapsed() >= PAGE_TIME {
-                return ending(
-                    events,
-                    Place { time: Timestamp::from_millis(through), node: u64::MAX, sequence: u64::MAX },
-                );
+                let time = Timestamp::from_millis(through);
+                return Ok(scan.page_until(Place { time, node: u64::MAX, sequence: u64::MAX }));
             }
         }
-        Ok(Events { events, next_token: None })
+        Ok(Events { events: scan.events, next_token: None })
+    }
+}
+
+/// A page of events that is being filled.
+struct Scan {
+    query: EventsQuery,
+    stream: String,
+    events: Vec<Event>,
+    bytes: usize,
+    /// The place of the last record that was examined.
+    last: Option<Place>,
+}
+
+impl Scan {
+    /// Adds the matches among `records`, which are ordered newest first. Returns whether the page is full.
+    fn add(&mut self, records: &[Located], steps: &Steps) -> Result<bool, OverBudget> {
+        let after = self.query.after;
+        for located in records.iter().rev().filter(|located| after.is_none_or(|after| located.place > after)) {
+            let text = Text::of_record(located);
+            if self.query.pattern.matches(&text, steps)? {
+                self.bytes += text.as_str().len();
+                let (id, at, message) =
+                    (located.event_id.clone(), located.place.time.as_millis(), text.as_str().to_owned());
+                self.events.push(Event { stream: self.stream.clone(), id, at, message });
+            }
+            self.last = Some(located.place);
+            if self.events.len() >= self.query.size || self.bytes >= limits::EVENTS_BYTES {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    fn page_until(self, Place { time, node, sequence }: Place) -> Events {
+        Events { events: self.events, next_token: Some(format!("{}-{node}-{sequence}", time.as_millis())) }
     }
 }
 

@@ -83,7 +83,7 @@ impl Mailer {
         !is_route && self.domains.iter().any(|domain| domain.eq_ignore_ascii_case(to.domain()))
     }
 
-    pub(super) async fn send(&self, to: Address, topic: &Topic, notice: &Notice) -> Result<(), String> {
+    pub(super) fn compose(&self, to: Address, topic: &Topic, notice: &Notice) -> Result<Message, String> {
         let (text, shown) = (&notice.text, &topic.terms.display_name);
         let message = Message::builder()
             .from(Mailbox::new((!shown.is_empty()).then(|| shown.to_string()), self.from.clone()))
@@ -93,7 +93,10 @@ impl Mailer {
             .message_id(Some(format!("<{}@{}>", text.id, self.from.domain())))
             .header(ContentType::TEXT_PLAIN)
             .body(for_people(&text.message).unwrap_or_else(|| text.message.to_string()));
-        let message = message.map_err(|error| error.to_string())?;
+        message.map_err(|error| error.to_string())
+    }
+
+    pub(super) async fn send(&self, message: Message) -> Result<(), String> {
         match tokio::time::timeout(SEND_TIMEOUT, self.transport.send(message)).await {
             Ok(Ok(_)) => Ok(()),
             // The words of a server may repeat the address.

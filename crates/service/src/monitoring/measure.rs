@@ -116,8 +116,9 @@ async fn put(door: &Door<Replica>, data: &[Datum]) {
 }
 
 async fn tidy(door: &Door<Replica>) {
+    let (published, now) = (door.replicated.local_state(), door.clock.now());
     // One clock alone may be wrong, and what ends here is gone for good.
-    if door.replicated.local_state().state.monitoring().has_to_tidy(door.clock.now())
+    if tasks::blocking(move || published.state.monitoring().has_to_tidy(now)).await == Ok(true)
         && let Some(not_after) = door.replicated.agreed_time().await
     {
         propose(door, Command::TidyMonitoring(TidyMonitoring { not_after })).await;

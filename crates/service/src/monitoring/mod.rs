@@ -12,6 +12,7 @@
 mod alarm_lists;
 mod alarms;
 mod count;
+mod courier;
 mod deliver;
 mod evaluate;
 mod filters;
@@ -22,17 +23,20 @@ mod points;
 mod publish;
 mod queries;
 mod receivers;
+mod rules;
 mod shape;
+mod signature;
 mod subject;
 mod subscriptions;
 mod tags;
 mod topics;
 mod usage;
+mod workers;
 
 use std::sync::Arc;
 use std::time::Instant;
 
-use ::monitoring::Prices;
+use ::monitoring::{Prices, RuleCache};
 use consensus::Proposal;
 use state::Command;
 use types::{KeyId, Principal, ProposalId, limits};
@@ -57,6 +61,7 @@ pub(crate) use self::subscriptions::{
 pub(crate) use self::tags::{ListAlarmTags, ListTopicTags, TagAlarm, TagTopic, UntagAlarm, UntagTopic};
 pub(crate) use self::topics::{CreateTopic, DeleteTopic, GetTopicAttributes, ListTopics, SetTopicAttributes};
 pub(crate) use self::usage::GetUsageReport;
+use self::workers::Workers;
 use crate::declare::{plain_write, use_case};
 use crate::door::Door;
 use crate::replicated::Replicated;
@@ -79,6 +84,8 @@ pub struct MonitoringSettings {
 pub(crate) struct Monitor {
     receivers: Arc<Receivers>,
     prices: Prices,
+    rules: Arc<RuleCache>,
+    workers: Workers,
 }
 
 impl Service {
@@ -95,13 +102,19 @@ impl Service {
         let MonitoringSettings { notify, prices, skips_counting, ports } = settings;
         let reach = self.reach(notify.destinations(), ports);
         let receivers = Arc::new(Receivers::new(notify, reach)?);
-        self.door.monitor.get_or_init(|| Monitor { receivers: receivers.clone(), prices });
+        let (rules, workers) = (Arc::<RuleCache>::default(), Workers::for_requests());
+        self.door.monitor.get_or_init(|| Monitor {
+            receivers: receivers.clone(),
+            prices,
+            rules: rules.clone(),
+            workers,
+        });
         let door = Arc::downgrade(&self.door);
         if !skips_counting {
             tasks::spawn(count::run(door.clone()));
         }
         tasks::spawn(measure::run(door.clone(), sink_lag));
-        tasks::spawn(evaluate::run(door.clone()));
+        tasks::spawn(evaluate::run(door.clone(), rules));
         tasks::spawn(deliver::run(door, receivers));
         Ok(())
     }

@@ -3,14 +3,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ::monitoring::{Statistic, periods, series_of};
+use ::monitoring::{OverBudget, Statistic, periods, series_of};
 use api::{answers, filled};
-use state::{Metric, Point, Series, SeriesKind};
-use types::{ApiError, Decimal, Namespace, Timestamp};
+use state::{Metric, Monitoring, Point, Series, SeriesKind};
+use types::{ApiError, Decimal, Namespace, Steps, Timestamp};
 
 use super::alarm_lists::ORDERS;
-use super::shape::{self, DIMENSIONS, NAME, bad_token, combination, invalid, missing, page, refused, told_dimensions};
+use super::shape::{
+    self, DIMENSIONS, NAME, bad_token, combination, invalid, metric_bytes, missing, over_budget, page, page_length,
+    refused, told_dimensions,
+};
 use super::use_case;
+use super::workers::offload;
 use crate::api::monitoring::{GetMetricDataInput, GetMetricStatisticsInput, ListMetricsInput, MetricDataQueryInput};
 use crate::authorize::Authorized;
 use crate::cluster::no_resource;
@@ -22,6 +26,8 @@ const QUERIES: usize = 500;
 const DATA_POINTS: usize = 100_800;
 const STATISTICS_POINTS: u64 = 1_440;
 const METRICS_PAGE: usize = 500;
+/// Steps to encode one statistic of GetMetricStatistics, which has no pages. They limit a response to 32,768 values.
+const STATISTIC_STEPS: u64 = 1 << 15;
 const HOUR_SECONDS: u64 = 60 * 60;
 const DAY_SECONDS: u64 = 24 * HOUR_SECONDS;
 
@@ -36,7 +42,24 @@ use_case! {
 
 no_resource!(DataQuery, StatisticsQuery, ListQuery);
 
+/// The part of a [`View`] that a query needs on a worker thread.
+struct Snapshot {
+    all: Monitoring,
+    home: Namespace,
+    now: Timestamp,
+}
+
+/// Runs a query on a worker thread.
+async fn run<T: Send + 'static>(
+    view: &View<'_>,
+    query: impl FnOnce(&Snapshot, &Steps) -> Result<T, OverBudget> + Send + 'static,
+) -> Result<T, ApiError> {
+    let snapshot = Snapshot { all: view.state().monitoring().clone(), home: view.namespace.clone(), now: view.now };
+    offload(view, move |steps| query(&snapshot, steps)).await?.map_err(over_budget)
+}
+
 /// A metric in periods of some length.
+#[derive(Clone)]
 struct Wanted {
     metric: Metric,
     unit: Option<Arc<str>>,
@@ -45,11 +68,13 @@ struct Wanted {
 
 impl Wanted {
     /// The periods of each unit that has some.
-    async fn find<'v>(
+    fn find<'s>(
         &self,
         (from, until): Range,
-        view: &'v View<'_>,
-    ) -> Result<Vec<(&'v Series, Vec<Point>)>, ApiError> {
+        for_percentiles: bool,
+        Snapshot { all, home, now }: &'s Snapshot,
+        steps: &Steps,
+    ) -> Result<Vec<(&'s Series, Vec<Point>)>, OverBudget> {
         // Older points are coarser than such a period.
         let kept_days = match self.period_seconds {
             ..300 => 15,
@@ -59,13 +84,11 @@ impl Wanted {
         let period_ms = u64::from(self.period_seconds) * 1_000;
         let step_ms = if self.period_seconds < 60 { period_ms } else { 60_000 };
         let from = from.as_millis() / step_ms * step_ms;
-        let too_old = view.now.as_millis().saturating_sub(kept_days * DAY_SECONDS * 1_000).saturating_sub(from);
+        let too_old = now.as_millis().saturating_sub(kept_days * DAY_SECONDS * 1_000).saturating_sub(from);
         let range = (Timestamp::from_millis(from + too_old / period_ms * period_ms), until);
-        let (all, mut found) = (view.state().monitoring(), Vec::new());
-        for series in series_of(all, &view.namespace, &self.metric, self.unit.as_deref()) {
-            let points = periods(all, series, range, self.period_seconds, view.now);
-            view.work.steps.take(series.weight + points.len() as u64);
-            view.work.pause().await?;
+        let mut found = Vec::new();
+        for series in series_of(all, home, &self.metric, self.unit.as_deref()) {
+            let points = periods(all, series, range, self.period_seconds, *now, for_percentiles, steps)?;
             found.extend((!points.is_empty()).then_some((series.as_ref(), points)));
         }
         Ok(found)
@@ -85,8 +108,9 @@ fn period(given: Option<i64>) -> Result<u32, ApiError> {
     seconds.ok_or_else(|| invalid("The parameter Period must be a multiple of 60, or from 1 to 59."))
 }
 
+#[derive(Clone)]
 pub(crate) struct DataQuery {
-    queries: Vec<Query>,
+    queries: Arc<[Query]>,
     range: Range,
     is_ascending: bool,
     size: usize,
@@ -126,7 +150,7 @@ fn data_query(input: GetMetricDataInput, _: &Namespace) -> Result<DataQuery, Api
     };
     let size = size.and_then(|size| usize::try_from(size).ok()).map_or(DATA_POINTS, |size| size.min(DATA_POINTS));
     Ok(DataQuery {
-        queries,
+        queries: queries.into(),
         range,
         is_ascending,
         size,
@@ -168,17 +192,17 @@ impl DataQuery {
         ];
         parts.into_iter().flatten().collect::<Vec<_>>().join(" ")
     }
-}
 
-impl Read for GetMetricData {
-    async fn act(request: Authorized<'_, DataQuery>, view: &View<'_>) -> Result<Results, ApiError> {
-        let (mut results, mut room, (first, mut skipped)) = (Vec::new(), request.size, request.from);
-        for (place, query) in request.queries.iter().enumerate().skip(first) {
-            let found = query.wanted.find(request.range, view).await?;
+    fn results(&self, snapshot: &Snapshot, steps: &Steps) -> Result<Results, OverBudget> {
+        let (mut results, mut room, (first, mut skipped)) = (Vec::new(), self.size, self.from);
+        for (place, query) in self.queries.iter().enumerate().skip(first) {
+            let found = query.wanted.find(self.range, query.statistic.is_percentile(), snapshot, steps)?;
             let units: Vec<&str> = found.iter().map(|(series, _)| &*series.unit).collect();
-            let points = found.first().into_iter().flat_map(|(_, points)| points);
-            let mut points: Vec<_> = points.filter_map(|point| Some((point.at, query.statistic.of(point)?))).collect();
-            if !request.is_ascending {
+            let mut points = Vec::new();
+            for point in found.first().into_iter().flat_map(|(_, points)| points) {
+                points.extend(query.statistic.of(point, steps)?.map(|value| (point.at, value)));
+            }
+            if !self.is_ascending {
                 points.reverse();
             }
             let is_cut = points.len().saturating_sub(skipped) > room;
@@ -187,7 +211,7 @@ impl Read for GetMetricData {
             let next_token = is_cut.then(|| format!("{place}-{}", skipped + timestamps.len()));
             let several =
                 (units.len() > 1).then(|| Message(format!("Multiple units returned: '[{}]'", units.join(", "))));
-            let label = query.label.clone().unwrap_or_else(|| request.label_of(query));
+            let label = query.label.clone().unwrap_or_else(|| self.label_of(query));
             results.push(OfQuery {
                 id: query.id.clone(),
                 label,
@@ -205,6 +229,14 @@ impl Read for GetMetricData {
     }
 }
 
+impl Read for GetMetricData {
+    async fn act(request: Authorized<'_, DataQuery>, view: &View<'_>) -> Result<Results, ApiError> {
+        let request = DataQuery::clone(&request);
+        run(view, move |snapshot, steps| request.results(snapshot, steps)).await
+    }
+}
+
+#[derive(Clone)]
 pub(crate) struct StatisticsQuery {
     wanted: Wanted,
     range: Range,
@@ -241,19 +273,30 @@ fn statistics_query(input: GetMetricStatisticsInput, _: &Namespace) -> Result<St
     Ok(StatisticsQuery { wanted: Wanted { metric, unit, period_seconds }, range, named, percentiles })
 }
 
+impl StatisticsQuery {
+    fn datapoints(&self, snapshot: &Snapshot, steps: &Steps) -> Result<Datapoints, OverBudget> {
+        let mut points = Vec::new();
+        for (series, found) in self.wanted.find(self.range, !self.percentiles.is_empty(), snapshot, steps)? {
+            for point in &found {
+                steps.take(STATISTIC_STEPS * (self.named.len() + self.percentiles.len()) as u64);
+                let (mut named, mut percentiles) = (Vec::new(), BTreeMap::new());
+                for statistic in &self.named {
+                    named.extend(statistic.of(point, steps)?.map(|value| (*statistic, value)));
+                }
+                for (text, statistic) in &self.percentiles {
+                    percentiles.extend(statistic.of(point, steps)?.map(|value| (text.clone(), value)));
+                }
+                points.push(Datapoint { at: point.at, unit: series.unit.clone(), named, percentiles });
+            }
+        }
+        Ok(Datapoints { label: self.wanted.metric.name.clone(), points })
+    }
+}
+
 impl Read for GetMetricStatistics {
     async fn act(query: Authorized<'_, StatisticsQuery>, view: &View<'_>) -> Result<Datapoints, ApiError> {
-        let mut points = Vec::new();
-        for (series, found) in query.wanted.find(query.range, view).await? {
-            points.extend(found.iter().map(|point| Datapoint {
-                at: point.at,
-                unit: series.unit.clone(),
-                named: query.named.iter().filter_map(|named| Some((*named, named.of(point)?))).collect(),
-                percentiles:
-                    query.percentiles.iter().filter_map(|(text, one)| Some((text.clone(), one.of(point)?))).collect(),
-            }));
-        }
-        Ok(Datapoints { label: query.wanted.metric.name.clone(), points })
+        let query = StatisticsQuery::clone(&query);
+        run(view, move |snapshot, steps| query.datapoints(snapshot, steps)).await
     }
 }
 
@@ -292,7 +335,7 @@ impl Read for ListMetrics {
             let last = all.point_before(series.uid, view.now.next());
             series.kind == SeriesKind::Gauge && last.is_some_and(|point| point.count > Decimal::ZERO)
         };
-        let is_wanted = |series: &&Arc<Series>| {
+        let is_wanted = |series: &Series| {
             let Metric { namespace, name, dimensions } = &series.metric;
             let has =
                 |(name, value): &(String, _)| dimensions.iter().any(|one| *one.name == **name && is(value, &one.value));
@@ -303,9 +346,20 @@ impl Read for ListMetrics {
         };
         let left = all.series_from(&view.namespace, &Metric::default());
         let left = left.skip_while(|series| query.from.is_some_and(|from| series.uid != from));
-        let mut wanted: Vec<_> = left.filter(is_wanted).collect();
-        wanted.dedup_by(|next, kept| next.metric == kept.metric);
-        let (found, next_token) = page(wanted.into_iter(), METRICS_PAGE, |series| series.uid.to_string());
+        let mut wanted: Vec<&Arc<Series>> = Vec::new();
+        for series in left {
+            let comparisons = query.dimensions.len() * series.metric.dimensions.len();
+            view.work.steps.take((256 + 16 * comparisons + metric_bytes(&series.metric) / 8) as u64);
+            if is_wanted(series) && wanted.last().is_none_or(|last| last.metric != series.metric) {
+                wanted.push(series);
+            }
+            if wanted.len() > METRICS_PAGE {
+                break;
+            }
+            view.work.pause().await?;
+        }
+        let length = page_length(wanted.iter().map(|series| metric_bytes(&series.metric)), METRICS_PAGE);
+        let (found, next_token) = page(wanted.into_iter(), length, |series| series.uid.to_string());
         Ok(Metrics { metrics: found.into_iter().cloned().map(Listed).collect(), next_token })
     }
 }

@@ -3,27 +3,28 @@
 //! A tenant names the receiver, and the connection comes from a node. So nothing is allowed until the operator lists
 //! it, and each connection goes to an address that was checked after its name was resolved (`reach.rs`).
 
-use std::fmt::Write as _;
+use std::sync::Arc;
 use std::time::Duration;
 
 use ::monitoring::iso_8601;
-use aws_lc_rs::hmac;
 use http::{HeaderMap, HeaderName, HeaderValue, Uri};
-use lettre::Address;
+use lettre::{Address, Message};
 use net::{Posted, Trust};
 use serde_json::{Map, Value, json};
 use state::{Notice, Subscription, Topic};
 use tokio::net::lookup_host;
 use tokio::time::timeout;
-use types::Plaintext;
+use types::{Plaintext, Timestamp};
 
 use super::mail::{MailServer, Mailer};
+use super::signature::Signer;
 use super::subscriptions::arn_of;
 use crate::reach::{Destinations, LOOK_UP_TIMEOUT, Reach};
 
 /// Time for a receiver to take a message. Source: SNS developer guide.
 pub(super) const SEND_TIMEOUT: Duration = Duration::from_secs(15);
 const ENDPOINT_BYTES: usize = 2_048;
+const ADDRESS_NOT_ALLOWED: &str = "[notify.smtp] does not allow the address";
 
 /// The receivers that messages may go to.
 #[derive(Debug, Default)]
@@ -34,7 +35,7 @@ pub struct NotifySettings {
     pub allow_loopback: bool,
     /// Authorities of webhooks in PEM; `None` for those of the system.
     pub authorities: Option<String>,
-    /// Key of the HMAC in the header `x-conclave-signature`.
+    /// Key for the signatures of webhook requests.
     pub signing_key: Option<Plaintext>,
     /// The server that takes e-mails; `None` for no e-mail at all.
     pub mail: Option<MailServer>,
@@ -76,12 +77,18 @@ impl Endpoint {
     }
 }
 
+/// A message that is encoded and signed for one receiver.
+pub(super) enum Outgoing {
+    Post { url: Arc<str>, document: Box<Posted> },
+    Mail(Box<Message>),
+}
+
 pub(super) struct Receivers {
     destinations: Destinations,
     reach: Reach,
     allow_loopback: bool,
     authorities: Option<String>,
-    signing_key: Option<hmac::Key>,
+    signer: Option<Signer>,
     mailer: Option<Mailer>,
 }
 
@@ -92,7 +99,7 @@ impl Receivers {
             reach,
             allow_loopback: settings.allow_loopback,
             authorities: settings.authorities,
-            signing_key: settings.signing_key.map(|key| hmac::Key::new(hmac::HMAC_SHA256, key.expose_secret())),
+            signer: settings.signing_key.map(|key| Signer::new(key.expose_secret())),
             mailer: settings.mail.map(Mailer::new).transpose()?,
         })
     }
@@ -113,36 +120,62 @@ impl Receivers {
             .any(|address| self.reach.allows(host, address, &nodes, self.allow_loopback))
     }
 
-    /// Sends a message. The error has no part of the endpoint.
-    pub(super) async fn send(&self, topic: &Topic, subscription: &Subscription, notice: &Notice) -> Result<(), String> {
+    /// Encodes a message, which takes milliseconds for a large one. The error has no part of the endpoint.
+    pub(super) fn prepare(
+        &self,
+        topic: &Topic,
+        subscription: &Subscription,
+        notice: &Notice,
+        now: Timestamp,
+    ) -> Result<Outgoing, String> {
         match Endpoint::parse(&subscription.protocol, &subscription.endpoint)? {
-            Endpoint::Https { .. } => self.post(topic, subscription, notice).await,
+            Endpoint::Https { .. } => {
+                let document = Box::new(self.document(topic, subscription, notice, now));
+                Ok(Outgoing::Post { url: subscription.endpoint.clone(), document })
+            }
             Endpoint::Email(to) => {
-                let mailer = self.mailer.as_ref().filter(|mailer| mailer.allows(&to));
-                mailer.ok_or("[notify.smtp] does not allow the address")?.send(to, topic, notice).await
+                let mailer = self.mailer.as_ref().filter(|mailer| mailer.allows(&to)).ok_or(ADDRESS_NOT_ALLOWED)?;
+                Ok(Outgoing::Mail(Box::new(mailer.compose(to, topic, notice)?)))
             }
         }
     }
 
-    async fn post(&self, topic: &Topic, subscription: &Subscription, notice: &Notice) -> Result<(), String> {
+    /// Sends a message. The error has no part of the endpoint.
+    pub(super) async fn send(&self, outgoing: Outgoing) -> Result<(), String> {
+        match outgoing {
+            Outgoing::Post { url, document } => self.post(&url, *document).await,
+            Outgoing::Mail(message) => self.mailer.as_ref().ok_or(ADDRESS_NOT_ALLOWED)?.send(*message).await,
+        }
+    }
+
+    fn document(&self, topic: &Topic, subscription: &Subscription, notice: &Notice, now: Timestamp) -> Posted {
         let body = if subscription.is_raw { notice.text.message.to_string() } else { envelope(topic, notice) };
+        let (signer, timestamp) = (self.signer.as_ref(), (now.as_millis() / 1_000).to_string());
         let texts = [
             ("x-amz-sns-message-type", Some("Notification".to_owned())),
             ("x-amz-sns-message-id", Some(notice.text.id.to_string())),
             ("x-amz-sns-topic-arn", Some(topic.arn())),
             ("x-amz-sns-subscription-arn", Some(arn_of(topic, subscription))),
             ("x-amz-sns-rawdelivery", subscription.is_raw.then(|| "true".to_owned())),
-            ("x-conclave-signature", self.signing_key.as_ref().map(|key| signature(key, &body))),
+            ("x-conclave-signature", signer.and_then(|signer| signer.sign_body(topic, &body, subscription.is_raw))),
+            (
+                "x-conclave-signature-v2",
+                signer.map(|signer| signer.sign(&topic.arn(), &notice.text.id, &timestamp, &body)),
+            ),
+            ("x-conclave-timestamp", Some(timestamp)),
         ];
         let header = |(name, text): (_, Option<String>)| {
             Some((HeaderName::from_static(name), HeaderValue::try_from(text?).ok()?))
         };
         let headers: HeaderMap = texts.into_iter().filter_map(header).collect();
-        let document = Posted { media_type: "text/plain; charset=UTF-8", headers, body: body.into() };
+        Posted { media_type: "text/plain; charset=UTF-8", headers, body: body.into() }
+    }
+
+    async fn post(&self, url: &str, document: Posted) -> Result<(), String> {
         let trust = self.authorities.as_deref().map_or(Trust::System { thumbprints: &[] }, Trust::Authorities);
         let nodes = self.reach.nodes().await;
         let may_reach = |host: &str, address| self.reach.allows(host, address, &nodes, self.allow_loopback);
-        let sent = net::post(&subscription.endpoint, trust, document, SEND_TIMEOUT, may_reach).await;
+        let sent = net::post(url, trust, document, SEND_TIMEOUT, may_reach).await;
         sent.map_err(|error| match std::error::Error::source(&error) {
             Some(cause) => format!("{error}: {cause}"),
             None => error.to_string(),
@@ -171,14 +204,6 @@ fn envelope(topic: &Topic, notice: &Notice) -> String {
         envelope["MessageAttributes"] = Value::Object(typed.collect::<Map<_, _>>());
     }
     envelope.to_string()
-}
-
-/// `sha256=` and the HMAC of the body in hexadecimal digits.
-fn signature(key: &hmac::Key, body: &str) -> String {
-    hmac::sign(key, body.as_bytes()).as_ref().iter().fold("sha256=".to_owned(), |mut text, byte| {
-        write!(text, "{byte:02x}").expect("a String takes every text");
-        text
-    })
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::fmt::Display;
 use std::sync::Arc;
 
-use ::monitoring::{Statistic, UNITS};
+use ::monitoring::{OverBudget, Statistic, UNITS};
 use api::{Entries, Told, Value, answers};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -19,6 +19,8 @@ use crate::shape::{Constraints, tags};
 pub(super) const NAME: std::ops::RangeInclusive<usize> = 1..=255;
 /// Dimensions of a metric.
 pub(super) const DIMENSIONS: usize = 30;
+/// Bytes of names and rules after which a page ends early, since a response is encoded without yielding.
+const PAGE_BYTES: usize = 1 << 20;
 /// Start of the text in a token, by which other texts are told from one.
 const TOKEN_MARK: &str = "from ";
 /// Namespaces whose points the cluster makes itself.
@@ -38,6 +40,10 @@ pub(super) fn combination(message: impl Into<Cow<'static, str>>) -> ApiError {
 
 pub(super) fn missing(member: impl Display) -> ApiError {
     ApiError::new(ErrorCode::MissingParameter, format!("The parameter {member} is required."))
+}
+
+pub(super) fn over_budget(_: OverBudget) -> ApiError {
+    refused("The request exceeds its step budget. Use a simpler pattern, fewer queries or a shorter time range.")
 }
 
 pub(super) fn bad_token() -> ApiError {
@@ -105,6 +111,22 @@ pub(super) fn page<T>(
     let mut entries: Vec<T> = entries.take(size + 1).collect();
     let next = entries.split_off(size.min(entries.len())).first().map(token);
     (entries, next)
+}
+
+/// Returns the length of a page of at most `size` entries with the given sizes in bytes. It is at least 1.
+pub(super) fn page_length(entry_bytes: impl Iterator<Item = usize>, size: usize) -> usize {
+    let mut total = 0;
+    let fitting = entry_bytes.take(size).take_while(|bytes| {
+        total += bytes;
+        total <= PAGE_BYTES
+    });
+    fitting.count().max(1)
+}
+
+/// Returns the bytes of a metric's names and dimensions.
+pub(super) fn metric_bytes(metric: &Metric) -> usize {
+    let dimensions: usize = metric.dimensions.iter().map(|one| one.name.len() + one.value.len()).sum();
+    metric.namespace.len() + metric.name.len() + dimensions
 }
 
 /// The token of a page that begins at a name. It needs no seal: the caller may list all names.

@@ -69,13 +69,13 @@ impl Read for GetUsageReport {
         let prices = view.monitor.map(|monitor| monitor.prices.clone()).unwrap_or_default();
         let only = (!sees_all_accounts(&query, view)?).then_some(account);
         // The report looks at every secret.
-        let made = tasks::blocking(move || {
+        let made = super::workers::offload(view, move |_| {
             let report = report(&state, only, month, &by, &prices, now);
             let lines = report.lines.into_iter().map(Listed).collect();
             let is_estimated = month == Month::of(now);
             UsageReport { month, by, is_estimated, currency: prices.currency, lines, total: report.total.to_string() }
         });
-        made.await.map_err(|_| ErrorCode::InternalService.into())
+        made.await
     }
 }
 

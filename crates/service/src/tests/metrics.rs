@@ -1,9 +1,12 @@
 //! Points as they grow old, and the audit trail as a log group.
 
+mod budgets;
+mod counting;
+
 use ::monitoring::{Statistic, periods};
 use api::{Output, Value, Writer};
 use state::{Command, TidyMonitoring};
-use types::Timestamp;
+use types::{Steps, Timestamp};
 
 use super::world::{START, World, text};
 use crate::api::logs::FilterLogEventsInput;
@@ -27,8 +30,8 @@ async fn old_points_lose_their_detail_and_keep_their_sum_until_they_end() {
         tidy_after(&world, days);
         let (state, all_time) = (world.state(), (Timestamp::ZERO, START.plus_days(1)));
         let (all, series) = (state.monitoring(), state.monitoring().all_series().next().unwrap());
-        let whole = periods(all, series, all_time, u32::MAX, START);
-        assert_eq!(Statistic::Sum.of(&whole[0]), Some(50_050.0), "after {days} days");
+        let whole = periods(all, series, all_time, u32::MAX, START, false, &Steps::default()).unwrap();
+        assert_eq!(Statistic::Sum.of(&whole[0], &Steps::default()), Ok(Some(50_050.0)), "after {days} days");
         let points = all.points(series.uid, all_time.0, all_time.1).count();
         assert!(points < before, "{points} points after {days} days");
         before = points;

@@ -295,17 +295,6 @@ impl Monitoring {
         self.alarms.values()
     }
 
-    /// Returns whether no alarm has changed since an earlier state, which was kept meanwhile.
-    pub fn has_same_alarms_as(&self, earlier: &Self) -> bool {
-        self.alarms.ptr_eq(&earlier.alarms)
-    }
-
-    /// The alarms without the other records, to be kept for [`Self::has_same_alarms_as`].
-    #[must_use]
-    pub fn only_alarms(&self) -> Self {
-        Self { alarms: self.alarms.clone(), ..Self::default() }
-    }
-
     /// The history of the alarms of a region, the oldest entry first.
     pub fn alarm_events<'a>(
         &'a self,

@@ -101,11 +101,21 @@ impl Monitoring {
         self.notices.values()
     }
 
-    fn has_room_for(&self, home: &Namespace, text: &NoticeText) -> bool {
-        let waiting = of_home(&self.notices, (home.clone(), 0)..);
-        let (count, bytes) =
-            waiting.fold((1, text.bytes()), |(count, bytes), one| (count + 1, bytes + one.text.bytes()));
-        count <= limits::NOTICES_PER_REGION && bytes <= limits::NOTICE_BYTES_PER_REGION
+    /// Returns the messages of one region in publication order.
+    pub fn notices_of<'a>(&'a self, home: &Namespace) -> impl Iterator<Item = &'a Arc<Notice>> + use<'a> {
+        of_home(&self.notices, (home.clone(), 0)..)
+    }
+
+    /// Returns the number of oldest messages that have to go before `text` fits.
+    fn excess_notices(&self, home: &Namespace, text: &NoticeText) -> usize {
+        let sizes = || self.notices_of(home).map(|notice| notice.text.bytes());
+        let (mut count, mut bytes) = sizes().fold((1, text.bytes()), |(count, bytes), size| (count + 1, bytes + size));
+        let evicted = sizes().take_while(|size| {
+            let is_full = count > limits::NOTICES_PER_REGION || bytes > limits::NOTICE_BYTES_PER_REGION;
+            (count, bytes) = (count - 1, bytes - size);
+            is_full
+        });
+        evicted.count()
     }
 }
 
@@ -113,7 +123,7 @@ impl State {
     pub(crate) fn publish(&mut self, command: Publish) -> Outcome {
         let topic = self.monitoring.topic(&command.home, &command.topic);
         let topic = topic.filter(|topic| topic.changed_at == command.decided_on).ok_or(Refusal::Conflict)?.clone();
-        if !self.monitoring.has_room_for(&topic.home, &command.text) {
+        if self.monitoring.excess_notices(&topic.home, &command.text) > 0 {
             return Err(ApiError::new(ErrorCode::Throttling, FULL).into());
         }
         self.add_notice(&topic, command.text);
@@ -125,9 +135,8 @@ impl State {
     pub(super) fn tell_topic(&mut self, home: &Namespace, arn: &str, text: &NoticeText) -> bool {
         let topic = arn.rsplit(':').next().and_then(|name| self.monitoring.topic(home, name));
         let Some(topic) = topic.filter(|topic| topic.arn() == arn).cloned() else { return false };
-        while !self.monitoring.has_room_for(home, text) {
-            let Some(oldest) = of_home(&self.monitoring.notices, (home.clone(), 0)..).next() else { break };
-            let key = oldest.key();
+        let oldest = self.monitoring.notices_of(home).take(self.monitoring.excess_notices(home, text));
+        for key in oldest.map(|notice| notice.key()).collect::<Vec<_>>() {
             self.monitoring.notices.remove(&key);
         }
         self.add_notice(&topic, text.clone());

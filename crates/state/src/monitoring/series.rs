@@ -12,6 +12,7 @@ use std::sync::Arc;
 use types::{AccountId, ApiError, ErrorCode, Namespace, Timestamp, limits};
 
 use super::{Monitoring, Point, before_regions};
+use crate::level::Level;
 use crate::outcome::{Applied, Outcome};
 use crate::state::State;
 use crate::table::{Check, Stored, ensure};
@@ -19,6 +20,15 @@ use crate::table::{Check, Stored, ensure};
 const MINUTE: u64 = 60;
 const HOUR: u64 = 60 * MINUTE;
 const DAY: u64 = 24 * HOUR;
+
+/// The level from which metric filters have capacity that PutMetricData cannot use.
+const FILTER_RESERVE_SINCE: Level = Level(3);
+/// The size of an account's custom metrics at which PutMetricData is rejected.
+const PUT_LIMIT: Room = Room { series: limits::CUSTOM_SERIES_PER_ACCOUNT, weight: 2 * limits::POINTS_PER_ACCOUNT };
+/// The size at which nodes drop the points of metric filters, and report that, before they propose them.
+const FILTER_LIMIT: Room = Room { series: 2 * PUT_LIMIT.series, weight: 3 * limits::POINTS_PER_ACCOUNT };
+/// The size at which `apply` drops them. Nodes count concurrently and can overshoot [`FILTER_LIMIT`] together.
+const FILTER_BACKSTOP: Room = Room { series: 2 * FILTER_LIMIT.series, weight: 4 * limits::POINTS_PER_ACCOUNT };
 
 /// The grains of points, with AWS's times of retention. Source: CloudWatch API reference, GetMetricData.
 pub(super) const TIERS: [Tier; 4] = [
@@ -213,6 +223,20 @@ impl Monitoring {
 }
 
 impl State {
+    /// Returns the number of series that an account's metric filters may still create, or `None` if the account has no
+    /// capacity for their points at all.
+    pub fn spare_filter_series(&self, account: AccountId) -> Option<usize> {
+        let limit = if self.level() >= FILTER_RESERVE_SINCE { FILTER_LIMIT } else { PUT_LIMIT };
+        let used = self.monitoring.room(account, true);
+        (used.weight < limit.weight).then(|| limit.series.saturating_sub(used.series))
+    }
+
+    /// Stores the points that a node has derived from its audit trail.
+    pub(super) fn take_counted_data(&mut self, account: AccountId, data: impl IntoIterator<Item = Datum>) {
+        let limit = if self.level() >= FILTER_RESERVE_SINCE { FILTER_BACKSTOP } else { PUT_LIMIT };
+        self.take_data(account, data, limit);
+    }
+
     /// Takes all points of a request, or none.
     pub(crate) fn put_points(&mut self, PutPoints { account, data }: PutPoints) -> Outcome {
         let room = self.monitoring.room(account, true);
@@ -232,21 +256,21 @@ impl State {
                 2 * limits::POINTS_PER_ACCOUNT
             ));
         }
-        self.take_data(account, data);
+        self.take_data(account, data, PUT_LIMIT);
         Ok(Applied::Noted)
     }
 
     /// Takes the points of an account that have room.
-    pub(super) fn take_data(&mut self, account: AccountId, data: impl IntoIterator<Item = Datum>) {
+    fn take_data(&mut self, account: AccountId, data: impl IntoIterator<Item = Datum>, limit: Room) {
         if !self.is_open(account) {
             return;
         }
         let mut rooms = [false, true].map(|is_custom| self.monitoring.room(account, is_custom));
-        let is_full = rooms[1].weight >= 2 * limits::POINTS_PER_ACCOUNT;
+        let is_full = rooms[1].weight >= limit.weight;
         for datum in data.into_iter().filter(|datum| datum.home.account == account) {
             let is_custom = datum.kind == SeriesKind::Custom;
             let (room, known) = (&mut rooms[usize::from(is_custom)], self.monitoring.series.get(&datum.key()));
-            if is_custom && (is_full || known.is_none() && room.series >= limits::CUSTOM_SERIES_PER_ACCOUNT) {
+            if is_custom && (is_full || known.is_none() && room.series >= limit.series) {
                 continue;
             }
             let Datum { home, metric, unit, kind, is_fine, point } = datum;
@@ -285,9 +309,9 @@ impl State {
     }
 
     fn add_points(&mut self, series: &mut Series, tier: Tier, points: impl IntoIterator<Item = Point>) {
-        for point in points {
-            let (point, start) =
-                (Point { at: floor(point.at, tier.grain.into()), ..point }, floor(point.at, tier.span));
+        let mut points = points.into_iter().peekable();
+        // Each record is rewritten and weighed once for all consecutive points that belong to it.
+        while let Some(start) = points.peek().map(|point| floor(point.at, tier.span)) {
             let mut record = match self.monitoring.points.remove(&(series.uid, tier.grain, start)) {
                 Some(record) => Arc::unwrap_or_clone(record),
                 None => {
@@ -295,10 +319,13 @@ impl State {
                 }
             };
             series.weight -= weight(&record.points).min(series.weight);
-            match record.points.binary_search_by_key(&point.at, |known| known.at) {
-                Ok(place) if series.kind == SeriesKind::Gauge => record.points[place] = point,
-                Ok(place) => record.points[place].add(&point),
-                Err(place) => record.points.insert(place, point),
+            while let Some(point) = points.next_if(|point| floor(point.at, tier.span) == start) {
+                let point = Point { at: floor(point.at, tier.grain.into()), ..point };
+                match record.points.binary_search_by_key(&point.at, |known| known.at) {
+                    Ok(place) if series.kind == SeriesKind::Gauge => record.points[place] = point,
+                    Ok(place) => record.points[place].add(&point),
+                    Err(place) => record.points.insert(place, point),
+                }
             }
             series.weight += weight(&record.points);
             self.monitoring.points.put(record);
