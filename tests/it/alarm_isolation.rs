@@ -1,1 +1,141 @@
+//! One account can neither delay nor forge the alarms of another.
 
+use std::fs;
+
+use serde_json::json;
+use testkit::provision::source_root;
+use testkit::webhook::{Received, SIGNING_KEY, UNRESPONSIVE};
+use testkit::{Cluster, PATIENCE, SignedClient, Webhook, until_async};
+
+struct Fixture {
+    cluster: Cluster,
+    webhook: Webhook,
+    first: SignedClient,
+    tenant: SignedClient,
+}
+
+impl Fixture {
+    async fn start() -> Self {
+        let webhook = Webhook::start().await.unwrap();
+        let cluster = webhook.cluster(1).unwrap();
+        let key = cluster.conclave(["account", "create", "tenant", "--output", "json"]).run().unwrap().json().unwrap();
+        let first = cluster.signed(1).unwrap();
+        let tenant = first.with_key(key["access_key_id"].as_str().unwrap(), key["secret_access_key"].as_str().unwrap());
+        Self { cluster, webhook, first, tenant }
+    }
+
+    /// Subscribes a path of the webhook to a topic, which is created if necessary, and returns the topic's ARN.
+    async fn subscribe(&self, client: &SignedClient, topic: &str, path: &str, attributes: &[(&str, &str)]) -> String {
+        client.subscribe(topic, &self.webhook.url(path), attributes).await.unwrap()
+    }
+
+    async fn wait_for(&self, prefix: &str, count: usize) -> Vec<Received> {
+        let look = async || Ok(Some(self.webhook.received(prefix)).filter(|all| all.len() >= count));
+        until_async(prefix, PATIENCE, look).await.unwrap()
+    }
+
+    /// Runs the manual's example, and returns whether it accepts a request as a message of `topic`.
+    fn verifies(&self, request: &Received, topic: &str) -> bool {
+        let page = fs::read_to_string(source_root().join("deploy/watch.md")).unwrap();
+        let example = page.split_once("```python\n").unwrap().1.split_once("```").unwrap().0;
+        let call = "import json, sys\nkey, topic, headers, body = sys.argv[1:]\n\
+                    print(json.dumps(verify(key.encode(), topic, json.loads(headers), body.encode())))";
+        let headers = request.headers.iter().map(|(name, value)| (name.to_string(), json!(value.to_str().unwrap())));
+        let headers = serde_json::Value::Object(headers.collect()).to_string();
+        let python =
+            self.cluster.python(&["-c", &format!("{example}\n{call}"), SIGNING_KEY, topic, &headers, &request.body]);
+        python.unwrap().run().unwrap().json().unwrap() == true
+    }
+}
+
+async fn publish(client: &SignedClient, topic: &str, message: &str) {
+    client.sns("Publish", &[("TopicArn", topic), ("Message", message)]).await.unwrap().success().unwrap();
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn unresponsive_receivers_do_not_delay_another_account() {
+    let fixture = Fixture::start().await;
+    let (mut topics, mut security) = (Vec::new(), String::new());
+    for number in 0..160 {
+        let (topic, path) = (format!("topic-{}", number / 20), format!("{UNRESPONSIVE}/{number}"));
+        topics.push(fixture.subscribe(&fixture.tenant, &topic, &path, &[]).await);
+    }
+    for number in 0..10 {
+        security = fixture.subscribe(&fixture.first, "security", &format!("/healthy/{number}"), &[]).await;
+    }
+    topics.dedup();
+    for topic in &topics {
+        publish(&fixture.tenant, topic, "news").await;
+    }
+    fixture.wait_for(UNRESPONSIVE, 32).await;
+    publish(&fixture.first, &security, "alarm").await;
+    fixture.wait_for("/healthy", 10).await;
+    // In a shared queue, most of the tenant's attempts would have had to time out first.
+    assert!(fixture.webhook.received(UNRESPONSIVE).len() < 100);
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn raw_message_cannot_pass_as_that_of_another_account() {
+    let fixture = Fixture::start().await;
+    let security = fixture.subscribe(&fixture.first, "security", "/genuine", &[]).await;
+    let own = fixture.subscribe(&fixture.tenant, "own", "/raw", &[("RawMessageDelivery", "true")]).await;
+    publish(&fixture.first, &security, "alarm").await;
+    let genuine = fixture.wait_for("/genuine", 1).await.remove(0);
+    publish(&fixture.tenant, &own, &genuine.body).await;
+    publish(&fixture.tenant, &own, "plain").await;
+    let raw = fixture.wait_for("/raw", 2).await;
+
+    let has_body_signature = |request: &Received| request.headers.contains_key("x-conclave-signature");
+    assert_eq!([&genuine, &raw[0], &raw[1]].map(has_body_signature), [true, false, true]);
+    assert!(fixture.verifies(&genuine, &security) && fixture.verifies(&raw[0], &own));
+    for name in ["x-amz-sns-topic-arn", "x-amz-sns-message-id", "x-conclave-timestamp"] {
+        let mut altered = genuine.clone();
+        let value = genuine.headers[name].to_str().unwrap();
+        altered.headers.insert(name, format!("0{value}").parse().unwrap());
+        assert!(!fixture.verifies(&altered, altered.headers["x-amz-sns-topic-arn"].to_str().unwrap()), "{name}");
+    }
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn filter_policy_over_budget_delivers_and_is_reported() {
+    let fixture = Fixture::start().await;
+    let policy =
+        json!({ "a": (0..300).map(|number| json!({ "numeric": ["=", number] })).collect::<Vec<_>>() }).to_string();
+    let attributes = [("FilterPolicyScope", "MessageBody"), ("FilterPolicy", &policy), ("RawMessageDelivery", "true")];
+    let topic = fixture.subscribe(&fixture.tenant, "own", "/filtered", &attributes).await;
+    let large = json!({ "a": vec![-1; 20_000] }).to_string();
+    for message in [r#"{"a":-1}"#, &large, r#"{"a":7}"#] {
+        publish(&fixture.tenant, &topic, message).await;
+    }
+    let bodies: Vec<_> = fixture.wait_for("/filtered", 2).await.into_iter().map(|request| request.body).collect();
+    assert!(bodies == [&large, r#"{"a":7}"#]);
+    let reported = until_async("the metric", PATIENCE, async || {
+        let listed = fixture.tenant.cloudwatch("ListMetrics", &[("MetricName", "UnfilteredMessages")]).await?;
+        Ok(listed.element("MetricName").ok().map(drop))
+    });
+    reported.await.unwrap();
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn evaluation_in_turns_reaches_every_alarm_of_every_account() {
+    let fixture = Fixture::start().await;
+    for (client, path) in [(&fixture.first, "/first"), (&fixture.tenant, "/tenant")] {
+        let topic = fixture.subscribe(client, "alarms", path, &[]).await;
+        let put = async |name: &str, rule: &str| {
+            let parameters = [("AlarmName", name), ("AlarmRule", rule), ("AlarmActions.member.1", &topic)];
+            client.cloudwatch("PutCompositeAlarm", &parameters).await.unwrap().success().unwrap();
+        };
+        put("base", "FALSE").await;
+        for number in 0..40 {
+            put(&format!("parent-{number}"), "ALARM(base)").await;
+        }
+        put("base", "TRUE").await;
+    }
+    for path in ["/first", "/tenant"] {
+        assert_eq!(fixture.wait_for(path, 41).await.len(), 41);
+    }
+}

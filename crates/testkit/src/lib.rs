@@ -32,6 +32,7 @@ pub mod small_disk;
 pub mod store;
 pub mod strace;
 pub mod wait;
+pub mod webhook;
 
 pub use aws_cli::AwsCli;
 pub use canary::Canary;
@@ -49,3 +50,4 @@ pub use small_disk::SmallDisk;
 pub use store::StoreServer;
 pub use strace::Strace;
 pub use wait::{PATIENCE, until, until_async};
+pub use webhook::Webhook;

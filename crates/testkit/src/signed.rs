@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::SystemTime;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use aws_credential_types::Credentials;
 use aws_sigv4::http_request::{SignableBody, SignableRequest, SigningSettings, sign};
 use aws_sigv4::sign::v4;
@@ -43,11 +43,17 @@ pub struct SignedClient {
 struct AwsService {
     signing_name: &'static str,
     target_prefix: &'static str,
+    /// The API version in the forms of the query protocol.
+    version: &'static str,
 }
 
-const SECRETS_MANAGER: AwsService = AwsService { signing_name: "secretsmanager", target_prefix: "secretsmanager" };
-const STS: AwsService = AwsService { signing_name: "sts", target_prefix: "" };
-const KMS: AwsService = AwsService { signing_name: "kms", target_prefix: "TrentService" };
+const SECRETS_MANAGER: AwsService =
+    AwsService { signing_name: "secretsmanager", target_prefix: "secretsmanager", version: "" };
+const STS: AwsService = AwsService { signing_name: "sts", target_prefix: "", version: "2011-06-15" };
+const KMS: AwsService = AwsService { signing_name: "kms", target_prefix: "TrentService", version: "" };
+const CLOUDWATCH: AwsService = AwsService { signing_name: "monitoring", target_prefix: "", version: "2010-08-01" };
+const SNS: AwsService = AwsService { signing_name: "sns", target_prefix: "", version: "2010-03-31" };
+const LOGS: AwsService = AwsService { signing_name: "logs", target_prefix: "Logs_20140328", version: "" };
 
 impl fmt::Debug for SignedClient {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -55,7 +61,7 @@ impl fmt::Debug for SignedClient {
     }
 }
 
-const IAM: AwsService = AwsService { signing_name: "iam", target_prefix: "" };
+const IAM: AwsService = AwsService { signing_name: "iam", target_prefix: "", version: "2010-05-08" };
 
 /// An answer.
 #[derive(Clone, Debug)]
@@ -69,6 +75,15 @@ pub struct Answer {
 }
 
 impl Answer {
+    /// Returns the response if it is a success.
+    ///
+    /// # Errors
+    /// The status and the body of any other response.
+    pub fn success(self) -> Result<Self> {
+        ensure!(self.status.is_success(), "{}: {}", self.status, self.body);
+        Ok(self)
+    }
+
     /// The body as JSON; an empty one is null.
     ///
     /// # Errors
@@ -158,6 +173,24 @@ impl SignedClient {
         Self { service: STS, ..self.clone() }
     }
 
+    /// The same client, for CloudWatch.
+    #[must_use]
+    pub fn of_cloudwatch(&self) -> Self {
+        Self { service: CLOUDWATCH, ..self.clone() }
+    }
+
+    /// The same client, for SNS.
+    #[must_use]
+    pub fn of_sns(&self) -> Self {
+        Self { service: SNS, ..self.clone() }
+    }
+
+    /// The same client, for CloudWatch Logs.
+    #[must_use]
+    pub fn of_logs(&self) -> Self {
+        Self { service: LOGS, ..self.clone() }
+    }
+
     /// Calls an operation of Secrets Manager, or of the service that it was made for.
     ///
     /// # Errors
@@ -172,7 +205,7 @@ impl SignedClient {
     /// # Errors
     /// When there is no answer; a refusal is an answer.
     pub async fn iam(&self, action: &str, parameters: &[(&str, &str)]) -> Result<Answer> {
-        self.of_iam().query("2010-05-08", action, parameters).await
+        self.of_iam().query(action, parameters).await
     }
 
     /// Calls an operation of STS, whose answers are XML.
@@ -180,17 +213,53 @@ impl SignedClient {
     /// # Errors
     /// When there is no answer; a refusal is an answer.
     pub async fn sts(&self, action: &str, parameters: &[(&str, &str)]) -> Result<Answer> {
-        self.of_sts().query("2011-06-15", action, parameters).await
+        self.of_sts().query(action, parameters).await
+    }
+
+    /// Calls an operation of CloudWatch, whose responses are XML.
+    ///
+    /// # Errors
+    /// There is no response; a rejection is a response.
+    pub async fn cloudwatch(&self, action: &str, parameters: &[(&str, &str)]) -> Result<Answer> {
+        self.of_cloudwatch().query(action, parameters).await
+    }
+
+    /// Calls an operation of SNS, whose responses are XML.
+    ///
+    /// # Errors
+    /// There is no response; a rejection is a response.
+    pub async fn sns(&self, action: &str, parameters: &[(&str, &str)]) -> Result<Answer> {
+        self.of_sns().query(action, parameters).await
+    }
+
+    /// Subscribes a webhook to the topic with this name, which is created if necessary. Returns the topic's ARN.
+    ///
+    /// # Errors
+    /// Either request fails.
+    pub async fn subscribe(&self, topic: &str, url: &str, attributes: &[(&str, &str)]) -> Result<String> {
+        let arn = self.sns("CreateTopic", &[("Name", topic)]).await?.element("TopicArn")?.to_owned();
+        let entries = (1..).zip(attributes).flat_map(|(number, (key, value))| {
+            [(format!("Attributes.entry.{number}.key"), *key), (format!("Attributes.entry.{number}.value"), *value)]
+        });
+        let entries: Vec<_> = entries.collect();
+        let mut parameters = vec![("TopicArn", arn.as_str()), ("Protocol", "https"), ("Endpoint", url)];
+        parameters.extend(entries.iter().map(|(name, value)| (name.as_str(), *value)));
+        self.sns("Subscribe", &parameters).await?.success()?;
+        Ok(arn)
     }
 
     /// Sends a form.
-    async fn query(&self, version: &str, action: &str, parameters: &[(&str, &str)]) -> Result<Answer> {
-        let always = [("Version", version), ("Action", action)];
+    async fn query(&self, action: &str, parameters: &[(&str, &str)]) -> Result<Answer> {
+        self.send(self.sign(self.query_request(action, parameters), SystemTime::now())?).await
+    }
+
+    /// Builds an unsigned request in the query protocol of the client's service.
+    pub fn query_request(&self, action: &str, parameters: &[(&str, &str)]) -> Request<Bytes> {
+        let always = [("Version", self.service.version), ("Action", action)];
         let encoded = |text| utf8_percent_encode(text, NON_ALPHANUMERIC);
         let pairs =
             always.iter().chain(parameters).map(|(name, value)| format!("{}={}", encoded(name), encoded(value)));
-        let request = self.form(action, &pairs.collect::<Vec<_>>().join("&"));
-        self.send(self.sign(request, SystemTime::now())?).await
+        self.form(action, &pairs.collect::<Vec<_>>().join("&"))
     }
 
     /// An unsigned request with a form, as it is.

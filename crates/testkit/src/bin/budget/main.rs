@@ -2,7 +2,10 @@
 //!
 //! `work` sends the most expensive requests that the limits allow to the leader of a cluster whose nodes have one
 //! thread, and asks for its health meanwhile. `memory` sends large requests with invented credentials, and measures how
-//! much a node grows.
+//! much a node grows. `tenants` measures the effect of one account on the alarms of another.
+
+mod tenants;
+mod workloads;
 
 use std::io::Write;
 use std::sync::Arc;
@@ -21,6 +24,8 @@ use testkit::{Cluster, SignedClient, costly, requests};
 use tokio::task::{JoinHandle, JoinSet};
 use types::limits;
 
+use crate::workloads::Workload;
+
 const NODES: usize = 3;
 const USER: &str = "costly";
 /// Between two questions for the health of a node.
@@ -36,7 +41,7 @@ const MEMORY_BAR: usize = 200_000_000;
 #[derive(Clone, Debug, Parser)]
 #[command(name = "cargo xtask bench budget")]
 struct Args {
-    /// The measurement to make; both if left out.
+    /// The measurement to make; all if left out.
     #[arg(value_enum)]
     what: Option<What>,
     /// Expensive requests under way at once.
@@ -51,7 +56,13 @@ struct Args {
     /// Large requests at once.
     #[arg(long, default_value_t = 96, value_parser = clap::value_parser!(u16).range(1..=1_000))]
     strangers: u16,
-    /// For a first figure: no more expensive requests than there are at once.
+    /// Duration of each workload of `tenants`.
+    #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u16).range(1..=240))]
+    seconds: u16,
+    /// Run only these workloads of `tenants`.
+    #[arg(long, value_enum, value_delimiter = ',')]
+    only: Vec<Workload>,
+    /// For a first figure: no more expensive requests than there are at once, and fewer alarms.
     #[arg(long)]
     quick: bool,
 }
@@ -62,6 +73,8 @@ enum What {
     Work,
     /// Memory.
     Memory,
+    /// Isolation between tenants.
+    Tenants,
 }
 
 #[tokio::main]
@@ -74,11 +87,15 @@ async fn main() -> Result<()> {
 }
 
 async fn run(args: &Args) -> Result<()> {
-    if args.what != Some(What::Memory) {
+    let is_selected = |what| args.what.is_none_or(|selected| selected == what);
+    if is_selected(What::Work) {
         work(args).await?;
     }
-    if args.what != Some(What::Work) {
+    if is_selected(What::Memory) {
         memory(args).await?;
+    }
+    if is_selected(What::Tenants) {
+        tenants::run(args).await?;
     }
     Ok(())
 }

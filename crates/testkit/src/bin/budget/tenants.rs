@@ -1,0 +1,109 @@
+//! Isolation between tenants: one account sends its most expensive requests, and the alarms of another are timed.
+//!
+//! Each workload gets a new cluster. The leader must stay, `/healthz` of the leader must respond within
+//! [`HEALTH_BAR`], and alarms must arrive within [`ALARM_BAR`].
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use anyhow::Result;
+use clap::ValueEnum;
+use testkit::{SignedClient, Webhook};
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+
+use crate::workloads::{Tenant, Workload};
+use crate::{Args, HEALTH_BAR, NODES, Pulse, leadership, say};
+
+/// The longest acceptable time from a change of an alarm's rule to the arrival of its message.
+const ALARM_BAR: Duration = Duration::from_secs(5);
+/// The time after which an alarm counts as lost.
+const ALARM_TIMEOUT: Duration = Duration::from_secs(30);
+/// The pause of a client after a rejected request.
+const BACKOFF: Duration = Duration::from_millis(50);
+const ALARM_PATH: &str = "/alarm";
+
+pub(crate) async fn run(args: &Args) -> Result<()> {
+    say(format_args!(
+        "one tenant with {} requests in flight for {} s, {NODES} nodes of one thread; targets: /healthz {HEALTH_BAR:?}, \
+         alarms {ALARM_BAR:?}",
+        args.costly, args.seconds
+    ))?;
+    let workloads = if args.only.is_empty() { Workload::value_variants() } else { &args.only };
+    for workload in workloads {
+        if let Err(error) = Box::pin(measure(*workload, args)).await {
+            say(format_args!("{:<18} failed: {error:#}  BEYOND THE BAR", format!("{workload:?}")))?;
+        }
+    }
+    Ok(())
+}
+
+async fn measure(workload: Workload, args: &Args) -> Result<()> {
+    let webhook = Webhook::start().await?;
+    let cluster = webhook.cluster(NODES)?;
+    cluster.settled().await?;
+    let leader = cluster.leader(None).await?;
+    let first = cluster.signed(leader)?;
+    let topic = first.subscribe("security", &webhook.url(ALARM_PATH), &[]).await?;
+    let request = Arc::new(workload.prepare(&Tenant::create(&cluster, leader)?, &webhook, args.quick).await?);
+
+    let before = leadership(&cluster, leader).await?;
+    // A client of its own, so that the alarms do not wait for a connection that the tenant uses.
+    let (pulse, victim) = (Pulse::start(first), cluster.signed(leader)?);
+    let end = Instant::now() + Duration::from_secs(args.seconds.into());
+    let mut clients = JoinSet::new();
+    for _ in 0..args.costly {
+        let request = request.clone();
+        clients.spawn(async move {
+            let (mut accepted, mut rejected) = (0, 0);
+            while Instant::now() < end {
+                if request.send().await.is_ok() {
+                    accepted += 1;
+                } else {
+                    rejected += 1;
+                    sleep(BACKOFF).await;
+                }
+            }
+            (accepted, rejected)
+        });
+    }
+    let mut delays = Vec::new();
+    while Instant::now() < end {
+        delays.push(time_alarm(&victim, &topic, &webhook, delays.len()).await);
+    }
+    let (accepted, rejected) =
+        clients.join_all().await.into_iter().fold((0, 0), |sum, one| (sum.0 + one.0, sum.1 + one.1));
+    let health = pulse.stop().await?;
+    let after = leadership(&cluster, leader).await?;
+
+    let on_time = delays.iter().flatten().filter(|delay| **delay <= ALARM_BAR).count();
+    let slowest = delays.iter().map(|delay| delay.unwrap_or(ALARM_TIMEOUT)).max().unwrap_or_default();
+    let is_good = before == after && health.slowest <= HEALTH_BAR && on_time == delays.len();
+    say(format_args!(
+        "{:<18} {accepted:>5} accepted, {rejected:>5} rejected; {} elections; /healthz median {:.1?}, slowest {:.1?}; \
+         {on_time} of {} alarms on time, slowest {slowest:.1?}{}",
+        format!("{workload:?}"),
+        after.1 - before.1,
+        health.median,
+        health.slowest,
+        delays.len(),
+        if is_good { "" } else { "  BEYOND THE BAR" },
+    ))
+}
+
+/// Creates an alarm that fires on its first evaluation, and returns the time until its message arrives. That covers
+/// the leader's evaluation and its delivery.
+async fn time_alarm(client: &SignedClient, topic: &str, webhook: &Webhook, number: usize) -> Option<Duration> {
+    let (name, start) = (format!("probe-{number:05}"), Instant::now());
+    let parameters = [("AlarmName", &*name), ("AlarmRule", "TRUE"), ("AlarmActions.member.1", topic)];
+    let mut is_created = false;
+    while start.elapsed() < ALARM_TIMEOUT {
+        is_created = is_created
+            || client.cloudwatch("PutCompositeAlarm", &parameters).await.is_ok_and(|answer| answer.status.is_success());
+        if let Some(message) = webhook.received(ALARM_PATH).iter().find(|message| message.body.contains(&name)) {
+            return Some(message.at - start);
+        }
+        sleep(BACKOFF).await;
+    }
+    None
+}

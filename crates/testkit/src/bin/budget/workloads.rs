@@ -1,0 +1,245 @@
+//! The most expensive requests of a tenant, each within the documented limits.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, PoisonError};
+use std::time::SystemTime;
+
+use anyhow::{Context, Result, ensure};
+use bytes::Bytes;
+use clap::ValueEnum;
+use http::{HeaderValue, Request, Response};
+use http_body_util::{BodyExt, Full};
+use hyper::client::conn::http1;
+use hyper_util::rt::TokioIo;
+use proto::secrets::v1::secrets_client::SecretsClient;
+use proto::secrets::v1::{WatchSecretsRequest, WatchSecretsResponse};
+use serde_json::json;
+use testkit::webhook::UNRESPONSIVE;
+use testkit::{Cluster, SignedClient, Webhook};
+use tokio::net::TcpStream;
+use tonic::Streaming;
+use tonic::transport::Channel;
+use types::limits;
+
+const CERTIFICATE_URI: &str = "spiffe://bench/watcher";
+/// Watches that the benchmark keeps open if the node accepts them all.
+const WATCHES: usize = 400;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Workload {
+    /// Watches of 1,000 long names each, by a user without permissions.
+    Watches,
+    /// Messages with 131,000 values for 20 subscriptions whose filter policies are as large as allowed.
+    FilterPolicies,
+    /// A gzip body of 800,000 empty blocks.
+    Gzip,
+    /// TestMetricFilter with 146 wildcards on a list of 500,000 numbers.
+    FilterPattern,
+    /// SetAlarmState below a chain of 995 composite alarms with rules of 10 KB.
+    CompositeAlarms,
+    /// The console's review of an edit with 520,000 line breaks.
+    ConsoleEditor,
+    /// Messages for 400 subscriptions whose receivers never respond.
+    DeadReceivers,
+}
+
+/// An account other than the first, and the node that it sends to.
+pub(crate) struct Tenant<'a> {
+    cluster: &'a Cluster,
+    node: u64,
+    client: SignedClient,
+    key: [(&'static str, String); 2],
+}
+
+/// A request that can be sent repeatedly.
+pub(crate) enum Prepared {
+    /// Signed requests, which are sent in rotation.
+    Signed {
+        client: Box<SignedClient>,
+        requests: Vec<Request<Bytes>>,
+        sent: AtomicU64,
+    },
+    Watch {
+        channel: Channel,
+        open: Mutex<Vec<Streaming<WatchSecretsResponse>>>,
+        sent: AtomicU64,
+    },
+    Console {
+        host: String,
+        path: String,
+        cookie: String,
+        form: Bytes,
+    },
+}
+
+impl<'a> Tenant<'a> {
+    pub(crate) fn create(cluster: &'a Cluster, node: u64) -> Result<Self> {
+        let created = cluster.conclave(["account", "create", "tenant", "--output", "json"]).run()?.json()?;
+        let field = |name: &str| created[name].as_str().with_context(|| format!("the new account has no {name}"));
+        let (id, secret) = (field("access_key_id")?, field("secret_access_key")?);
+        let key = [("AWS_ACCESS_KEY_ID", id.to_owned()), ("AWS_SECRET_ACCESS_KEY", secret.to_owned())];
+        Ok(Self { cluster, node, client: cluster.signed(node)?.with_key(id, secret), key })
+    }
+
+    /// Runs a `conclave` command as the tenant's root user, and returns its output.
+    fn conclave(&self, arguments: &[&str]) -> Result<String> {
+        let mut command = self.cluster.conclave(arguments).command();
+        command.env_remove("CONCLAVE_CERT").env_remove("CONCLAVE_KEY").envs(self.key.clone());
+        let output = command.env("CONCLAVE_ENDPOINTS", self.cluster.node(self.node)?.client_addr).output()?;
+        ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        Ok(String::from_utf8(output.stdout)?)
+    }
+}
+
+impl Workload {
+    /// Creates the resources that the workload needs; a tenth of the alarms if `quick`.
+    pub(crate) async fn prepare(self, tenant: &Tenant<'_>, webhook: &Webhook, quick: bool) -> Result<Prepared> {
+        let client = &tenant.client;
+        match self {
+            Self::Watches => watches(tenant).await,
+            Self::FilterPolicies => filter_policies(client, webhook).await,
+            Self::Gzip => gzip(client),
+            Self::FilterPattern => filter_pattern(client),
+            Self::CompositeAlarms => composite_alarms(client, if quick { 100 } else { 995 }).await,
+            Self::ConsoleEditor => console_editor(tenant).await,
+            Self::DeadReceivers => dead_receivers(client, webhook).await,
+        }
+    }
+}
+
+impl Prepared {
+    /// Signs requests once. A signature is valid for five minutes, which is longer than any run.
+    fn signed(client: SignedClient, requests: impl IntoIterator<Item = Request<Bytes>>) -> Result<Self> {
+        let requests =
+            requests.into_iter().map(|request| client.sign(request, SystemTime::now())).collect::<Result<_>>()?;
+        Ok(Self::Signed { client: Box::new(client), requests, sent: AtomicU64::new(0) })
+    }
+
+    /// Sends the request, and fails if the node rejects it.
+    pub(crate) async fn send(&self) -> Result<()> {
+        match self {
+            Self::Signed { client, requests, sent } => {
+                let next = usize::try_from(sent.fetch_add(1, Ordering::Relaxed))? % requests.len();
+                client.send(requests[next].clone()).await?.success().map(drop)
+            }
+            Self::Watch { channel, open, sent } => {
+                let number = sent.fetch_add(1, Ordering::Relaxed);
+                let secret_ids = (0..1_000).map(|name| format!("{:n<512}", format!("{number}-{name}-"))).collect();
+                let request = WatchSecretsRequest { secret_ids, ..Default::default() };
+                let mut stream = SecretsClient::new(channel.clone()).watch_secrets(request).await?.into_inner();
+                stream.message().await?;
+                let mut open = open.lock().unwrap_or_else(PoisonError::into_inner);
+                open.truncate(WATCHES - 1);
+                open.push(stream);
+                Ok(())
+            }
+            Self::Console { host, path, cookie, form } => {
+                let status = post(host, path, cookie, form.clone()).await?.status();
+                ensure!(status.is_success(), "the console responded {status}");
+                Ok(())
+            }
+        }
+    }
+}
+
+async fn watches(tenant: &Tenant<'_>) -> Result<Prepared> {
+    tenant.client.iam("CreateUser", &[("UserName", "watcher")]).await?.success()?;
+    let bind = ["iam", "bind-certificate", "--certificate-uri", CERTIFICATE_URI, "--user-name", "watcher"];
+    tenant.conclave(&bind)?;
+    let channel = tenant.cluster.channel_by(tenant.node, CERTIFICATE_URI)?;
+    Ok(Prepared::Watch { channel, open: Mutex::default(), sent: AtomicU64::new(0) })
+}
+
+async fn filter_policies(client: &SignedClient, webhook: &Webhook) -> Result<Prepared> {
+    let ranges: Vec<_> = (3..380).map(|number| json!({ "numeric": ["=", number] })).collect();
+    let policies = [json!({ "a": vec![1; 4_000] }).to_string(), json!({ "a": ranges }).to_string()];
+    let mut topic = String::new();
+    for (number, policy) in policies.iter().cycle().take(limits::SUBSCRIPTIONS_PER_TOPIC).enumerate() {
+        let attributes = [("FilterPolicyScope", "MessageBody"), ("FilterPolicy", policy)];
+        topic = client.subscribe("filtered", &webhook.url(&format!("/filtered/{number}")), &attributes).await?;
+    }
+    let message = json!({ "a": vec![2; 131_000] }).to_string();
+    Prepared::signed(
+        client.of_sns(),
+        [client.of_sns().query_request("Publish", &[("TopicArn", &topic), ("Message", &message)])],
+    )
+}
+
+fn gzip(client: &SignedClient) -> Result<Prepared> {
+    let (header, four_empty_blocks) = (b"\x1f\x8b\x08\0\0\0\0\0\0\x03", b"\x02\x08\x20\x80\x00");
+    let body = [header, &four_empty_blocks.repeat(200_000)[..], b"\x03\x00", &[0; 8]].concat();
+    let mut request = client.form("PutMetricData", "").map(|_| Bytes::from(body));
+    request.headers_mut().insert("content-encoding", HeaderValue::from_static("gzip"));
+    Prepared::signed(client.of_cloudwatch(), [request])
+}
+
+fn filter_pattern(client: &SignedClient) -> Result<Prepared> {
+    let (logs, pattern) = (client.of_logs(), format!("{{{}}}", ["$.*=a"; 146].join("||")));
+    let body = json!({ "filterPattern": pattern, "logEventMessages": [json!(vec![1; 500_000]).to_string()] });
+    let request = logs.request("TestMetricFilter", &body.to_string());
+    Prepared::signed(logs, [request])
+}
+
+async fn composite_alarms(client: &SignedClient, count: usize) -> Result<Prepared> {
+    let put = async |name: &str, rule: &str| {
+        client.cloudwatch("PutCompositeAlarm", &[("AlarmName", name), ("AlarmRule", rule)]).await?.success()
+    };
+    put("b", "FALSE").await?;
+    put("c", "TRUE").await?;
+    // Each alarm names the next one in name order, so that a walk from the first visits all of them.
+    let mut next = "b".to_owned();
+    for name in (0..count).rev().map(|number| format!("n{number:03}")) {
+        put(&name, &format!("ALARM(b)OR ALARM({next}){}", "OR OK(c)".repeat(1_275))).await?;
+        next = name;
+    }
+    let set = |state| {
+        client
+            .of_cloudwatch()
+            .query_request("SetAlarmState", &[("AlarmName", "b"), ("StateValue", state), ("StateReason", "-")])
+    };
+    Prepared::signed(client.of_cloudwatch(), ["ALARM", "OK"].map(set))
+}
+
+async fn dead_receivers(client: &SignedClient, webhook: &Webhook) -> Result<Prepared> {
+    let mut topics = Vec::new();
+    for number in 0..400 {
+        let topic = format!("topic-{}", number / limits::SUBSCRIPTIONS_PER_TOPIC);
+        topics.push(client.subscribe(&topic, &webhook.url(&format!("{UNRESPONSIVE}/{number}")), &[]).await?);
+    }
+    topics.dedup();
+    let publish =
+        |topic: &String| client.of_sns().query_request("Publish", &[("TopicArn", topic), ("Message", "news")]);
+    Prepared::signed(client.of_sns(), topics.iter().map(publish))
+}
+
+async fn console_editor(tenant: &Tenant<'_>) -> Result<Prepared> {
+    let secret = json!({ "Name": "edited", "SecretString": "value", "ClientRequestToken": "0".repeat(32) });
+    tenant.client.call("CreateSecret", &secret).await?.success()?;
+    let link = tenant.conclave(&["console", "--print"])?;
+    let host =
+        link.strip_prefix("http://").and_then(|rest| rest.split('/').next()).context("no link to the console")?;
+    let (_, query) = link.trim().split_once('?').context("the link has no token")?;
+    let signed_in = post(host, "/sign-in", "", format!("do=link&{query}").into()).await?;
+    let cookie = signed_in.headers().get("set-cookie").context("the console has set no cookie")?.to_str()?;
+    Ok(Prepared::Console {
+        host: host.to_owned(),
+        path: format!("/{}/secret?name=edited&tab=value", tenant.cluster.variable("AWS_REGION")?),
+        cookie: cookie.split(';').next().unwrap_or_default().to_owned(),
+        form: format!("do=review&base={}&text={}", "0".repeat(32), "\n".repeat(520_000)).into(),
+    })
+}
+
+/// Submits a form to the console, and reads the whole response.
+async fn post(host: &str, path: &str, cookie: &str, form: Bytes) -> Result<Response<()>> {
+    let (mut sender, connection) = http1::handshake(TokioIo::new(TcpStream::connect(host).await?)).await?;
+    tokio::spawn(connection);
+    let request = Request::post(path)
+        .header("host", host)
+        .header("origin", format!("http://{host}"))
+        .header("sec-fetch-site", "same-origin")
+        .header("content-type", "application/x-www-form-urlencoded")
+        .header("cookie", cookie);
+    let (head, mut body) = sender.send_request(request.body(Full::new(form))?).await?.into_parts();
+    while body.frame().await.transpose()?.is_some() {}
+    Ok(Response::from_parts(head, ()))
+}

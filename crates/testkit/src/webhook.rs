@@ -1,0 +1,147 @@
+//! An HTTPS receiver for SNS messages on the loopback interface.
+
+use std::convert::Infallible;
+use std::fs::{self, OpenOptions};
+use std::io::Write;
+use std::net::Ipv4Addr;
+use std::os::unix::fs::OpenOptionsExt;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Instant;
+
+use anyhow::Result;
+use bytes::Bytes;
+use http::{HeaderMap, Request, Response};
+use http_body_util::{BodyExt, Empty};
+use hyper::body::Incoming;
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper_util::rt::TokioIo;
+use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
+use tempfile::TempDir;
+use tokio::net::TcpListener;
+use tokio::task::{JoinHandle, JoinSet};
+use tokio_rustls::TlsAcceptor;
+use tokio_rustls::rustls::ServerConfig;
+use tokio_rustls::rustls::crypto::aws_lc_rs;
+use tokio_rustls::rustls::pki_types::PrivatePkcs8KeyDer;
+
+use crate::Cluster;
+
+/// The key with which the nodes of [`Webhook::cluster`] sign requests.
+pub const SIGNING_KEY: &str = "0123456789abcdef";
+/// Requests whose path starts with this prefix never get a response.
+pub const UNRESPONSIVE: &str = "/unresponsive";
+
+/// A running receiver. Dropping it closes its port and its connections.
+#[derive(Debug)]
+pub struct Webhook {
+    directory: TempDir,
+    port: u16,
+    received: Arc<Mutex<Vec<Received>>>,
+    server: JoinHandle<()>,
+}
+
+/// A request to the receiver.
+#[derive(Clone, Debug)]
+pub struct Received {
+    /// The time of arrival.
+    pub at: Instant,
+    /// The path of the URL.
+    pub path: String,
+    /// The request headers.
+    pub headers: HeaderMap,
+    /// The request body.
+    pub body: String,
+}
+
+impl Webhook {
+    /// Starts a receiver with a new certificate authority.
+    ///
+    /// # Errors
+    /// Its files or its port cannot be created.
+    pub async fn start() -> Result<Self> {
+        let directory = tempfile::tempdir()?;
+        let (acceptor, ca) = tls()?;
+        fs::write(directory.path().join("ca.pem"), ca)?;
+        let mut key = OpenOptions::new().write(true).create_new(true).mode(0o600).open(directory.path().join("key"))?;
+        key.write_all(SIGNING_KEY.as_bytes())?;
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
+        let (port, received) = (listener.local_addr()?.port(), Arc::default());
+        let server = tokio::spawn(serve(listener, acceptor, Arc::clone(&received)));
+        Ok(Self { directory, port, received, server })
+    }
+
+    /// Starts a cluster that may send to this receiver.
+    ///
+    /// # Errors
+    /// The cluster does not become ready.
+    pub fn cluster(&self, nodes: usize) -> Result<Cluster> {
+        let [ca, key] = ["ca.pem", "key"].map(|name| self.directory.path().join(name).display().to_string());
+        let settings = [
+            ("CONCLAVE_NOTIFY_ALLOW_NETWORKS", "['127.0.0.1/32']"),
+            ("CONCLAVE_NOTIFY_ALLOW_LOOPBACK", "true"),
+            ("CONCLAVE_NOTIFY_CA", &ca),
+            ("CONCLAVE_NOTIFY_SIGNING_KEY_FILE", &key),
+        ];
+        Cluster::start_with(nodes, &settings)
+    }
+
+    /// Returns the URL of a path.
+    pub fn url(&self, path: &str) -> String {
+        format!("https://127.0.0.1:{}{path}", self.port)
+    }
+
+    /// Returns the requests so far whose path starts with `prefix`, in order of arrival.
+    pub fn received(&self, prefix: &str) -> Vec<Received> {
+        let all = self.received.lock().unwrap_or_else(PoisonError::into_inner);
+        all.iter().filter(|request| request.path.starts_with(prefix)).cloned().collect()
+    }
+}
+
+impl Drop for Webhook {
+    fn drop(&mut self) {
+        self.server.abort();
+    }
+}
+
+/// Returns an acceptor for 127.0.0.1, and the certificate of its authority in PEM.
+fn tls() -> Result<(TlsAcceptor, String)> {
+    let (mut ca, ca_key, key) = (CertificateParams::default(), KeyPair::generate()?, KeyPair::generate()?);
+    ca.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    ca.distinguished_name.push(DnType::CommonName, "webhook CA");
+    let ca_pem = ca.self_signed(&ca_key)?.pem();
+    let certificate = CertificateParams::new(["127.0.0.1".to_owned()])?.signed_by(&key, &Issuer::new(ca, ca_key))?;
+    let config = ServerConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
+        .with_safe_default_protocol_versions()?
+        .with_no_client_auth()
+        .with_single_cert(vec![certificate.der().clone()], PrivatePkcs8KeyDer::from(key.serialize_der()).into())?;
+    Ok((TlsAcceptor::from(Arc::new(config)), ca_pem))
+}
+
+async fn serve(listener: TcpListener, acceptor: TlsAcceptor, received: Arc<Mutex<Vec<Received>>>) {
+    let mut connections = JoinSet::new();
+    while let Ok((socket, _)) = listener.accept().await {
+        let (acceptor, received) = (acceptor.clone(), received.clone());
+        connections.spawn(async move {
+            let service = service_fn(|request| respond(request, received.clone()));
+            http1::Builder::new().serve_connection(TokioIo::new(acceptor.accept(socket).await?), service).await?;
+            anyhow::Ok(())
+        });
+        // Nodes close connections when they time out or stop.
+        while connections.try_join_next().is_some() {}
+    }
+}
+
+async fn respond(
+    request: Request<Incoming>,
+    received: Arc<Mutex<Vec<Received>>>,
+) -> hyper::Result<Response<Empty<Bytes>>> {
+    let (head, body) = request.into_parts();
+    let body = String::from_utf8_lossy(&body.collect().await?.to_bytes()).into_owned();
+    let request = Received { at: Instant::now(), path: head.uri.path().to_owned(), headers: head.headers, body };
+    received.lock().unwrap_or_else(PoisonError::into_inner).push(request);
+    if head.uri.path().starts_with(UNRESPONSIVE) {
+        match std::future::pending::<Infallible>().await {}
+    }
+    Ok(Response::new(Empty::new()))
+}
