@@ -18,6 +18,8 @@ use crate::words::{dated, with_offset};
 
 /// Children listed in the reason of a state.
 const NAMED_CHILDREN: usize = 10;
+/// The start of the reason data that [`transition`] produces.
+const COMPUTED_DATA_PREFIX: &str = r#"{"triggeringAlarms":"#;
 const PARSE_STEPS_PER_BYTE: usize = 16;
 /// Steps of a hash map operation, in addition to one for each byte of the key.
 const LOOKUP_STEPS: usize = 64;
@@ -179,10 +181,17 @@ impl<'a> AlarmGraph<'a> {
         // A child that changed in the same command as the alarm has had its effect.
         let is_news =
             |child: &&Alarm| child.status.transitioned >= alarm.status.updated && child.changed_at != alarm.changed_at;
-        let changed: Vec<_> = edges.iter().flatten().copied().map(child_at).filter(is_news).collect();
-        let is_manual = changed.is_empty() && alarm.configured < alarm.status.updated;
+        let children = edges.iter().flatten().copied().map(child_at);
+        let mut changed: Vec<_> = children.clone().filter(is_news).collect();
+        if changed.is_empty() && alarm.configured < alarm.status.updated {
+            if !alarm.status.reason_data.as_ref().is_some_and(|data| data.starts_with(COMPUTED_DATA_PREFIX)) {
+                return Ok(None);
+            }
+            // The state was not set manually. A child changed between its computation and its commit.
+            changed = children.collect();
+        }
         // Concurrent updates of two rules can close a cycle that neither request saw.
-        if is_manual || self.reaches(edges, index, steps)? {
+        if self.reaches(edges, index, steps)? {
             return Ok(None);
         }
         charge(steps, REASON_STEPS)?;

@@ -75,6 +75,28 @@ async fn rules_are_checked_for_cycles_and_references() {
 }
 
 #[tokio::test]
+async fn state_computed_from_an_outdated_child_is_corrected() {
+    let world = World::new();
+    put_rule(&world, "child", "TRUE").await.unwrap();
+    put_rule(&world, "parent", "ALARM(child)").await.unwrap();
+    let evaluate = |name: &str| {
+        let (state, rules, steps) = (world.state(), RuleCache::default(), Steps::default());
+        let next = AlarmGraph::new(state.monitoring(), &home(), &rules, &steps).evaluate(name, &steps).unwrap()?;
+        let value = next.value;
+        Some((value, next.edit(state.monitoring().alarm(&home(), name)?, String::new(), START)))
+    };
+    for (_, edit) in ["child", "parent"].map(|name| evaluate(name).unwrap()) {
+        world.cluster.lock().commit(Command::EditAlarms(EditAlarms { home: home(), edits: vec![edit] })).unwrap();
+    }
+    assert_eq!(evaluate("parent").unwrap().0, AlarmState::Alarm);
+
+    let (alarm_name, state_value, state_reason) = (text("parent"), text("OK"), text("manual"));
+    let input = SetAlarmStateInput { alarm_name, state_value, state_reason, state_reason_data: None };
+    world.write::<SetAlarmState>(input).await.unwrap();
+    assert!(evaluate("parent").is_none());
+}
+
+#[tokio::test]
 async fn stored_cycle_is_not_evaluated() {
     let world = World::new();
     chain(&world, 2).await;
