@@ -1,8 +1,11 @@
 //! Patterns, rules and queries stay within their step budgets.
 
 use ::monitoring::{AlarmGraph, OverBudget, Rule, RuleCache, periods};
-use state::{AlarmChange, AlarmState, AlarmTerms, Command, EditAlarms, NewAlarm, Watched};
-use types::{ApiError, ErrorCode, Steps, Timestamp};
+use state::{
+    AlarmChange, AlarmState, AlarmTerms, Command, EditAlarms, NewAlarm, NoticeText, Publish, PutTopic, Subscription,
+    Topic, TopicTerms, Watched,
+};
+use types::{ApiError, ErrorCode, Steps, Timestamp, limits};
 
 use crate::api::logs::TestMetricFilterInput;
 use crate::api::monitoring::{
@@ -112,6 +115,33 @@ async fn stored_cycle_is_not_evaluated() {
     assert_eq!(graph.evaluate("base", &steps), Ok(None));
     assert_eq!(graph.evaluate("outside", &steps).unwrap().unwrap().value, AlarmState::Alarm);
     assert_eq!(graph.closes_cycle("outside", &Rule::parse("OK(link-00)", &home()).unwrap(), &steps), Ok(false));
+}
+
+#[tokio::test]
+async fn alarm_evicts_only_as_many_messages_as_it_needs() {
+    let world = World::new();
+    let (id, protocol, endpoint) = ("id".into(), "email".into(), "ann@example.com".into());
+    let subscription = Subscription { id, protocol, endpoint, is_raw: false, filter_policy: None, filters_body: false };
+    let terms = Some(TopicTerms { subscriptions: vec![subscription], ..TopicTerms::default() });
+    let decided_on = world.cluster.lock().next_index();
+    let topic = PutTopic { home: home(), name: "topic".into(), decided_on: 0, terms };
+    world.cluster.lock().commit(Command::PutTopic(topic)).unwrap();
+    let publish = |bytes: usize| {
+        let text =
+            NoticeText { id: "".into(), subject: None, message: "a".repeat(bytes).into(), attributes: Vec::new() };
+        world.cluster.lock().commit(Command::Publish(Publish { home: home(), topic: "topic".into(), decided_on, text }))
+    };
+    let sizes = [1, 1, 100_000, 1, limits::NOTICE_BYTES_PER_REGION - 100_003];
+    assert!(sizes.into_iter().all(|bytes| publish(bytes).is_ok()) && publish(1).is_err());
+
+    let (alarm_name, alarm_actions) = (text("alarm"), Some(vec![Topic::arn_of(&home(), "topic")]));
+    let input = PutCompositeAlarmInput { alarm_name, alarm_rule: text("TRUE"), alarm_actions, ..Default::default() };
+    world.write::<PutCompositeAlarm>(input).await.unwrap();
+    let (alarm_name, state_value, state_reason) = (text("alarm"), text("ALARM"), text("test"));
+    let input = SetAlarmStateInput { alarm_name, state_value, state_reason, state_reason_data: None };
+    world.write::<SetAlarmState>(input).await.unwrap();
+    let waiting: Vec<_> = world.state().monitoring().notices().map(|notice| notice.text.bytes()).collect();
+    assert_eq!((waiting.len(), &waiting[..2]), (3, &sizes[3..]));
 }
 
 #[tokio::test]

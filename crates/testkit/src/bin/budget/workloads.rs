@@ -21,7 +21,9 @@ use tonic::Streaming;
 use tonic::transport::Channel;
 use types::limits;
 
-const CERTIFICATE_URI: &str = "spiffe://bench/watcher";
+const ACCOUNT: &str = "210987654321";
+/// A tenant may bind only URIs that contain its account ID.
+const CERTIFICATE_URI: &str = "spiffe://bench/210987654321/watcher";
 /// Watches that the benchmark keeps open if the node accepts them all.
 const WATCHES: usize = 400;
 
@@ -74,7 +76,10 @@ pub(crate) enum Prepared {
 
 impl<'a> Tenant<'a> {
     pub(crate) fn create(cluster: &'a Cluster, node: u64) -> Result<Self> {
-        let created = cluster.conclave(["account", "create", "tenant", "--output", "json"]).run()?.json()?;
+        let created = cluster
+            .conclave(["account", "create", "tenant", "--account-id", ACCOUNT, "--output", "json"])
+            .run()?
+            .json()?;
         let field = |name: &str| created[name].as_str().with_context(|| format!("the new account has no {name}"));
         let (id, secret) = (field("access_key_id")?, field("secret_access_key")?);
         let key = [("AWS_ACCESS_KEY_ID", id.to_owned()), ("AWS_SECRET_ACCESS_KEY", secret.to_owned())];
@@ -151,7 +156,7 @@ async fn watches(tenant: &Tenant<'_>) -> Result<Prepared> {
 }
 
 async fn filter_policies(client: &SignedClient, webhook: &Webhook) -> Result<Prepared> {
-    let ranges: Vec<_> = (3..380).map(|number| json!({ "numeric": ["=", number] })).collect();
+    let ranges: Vec<_> = (3..360).map(|number| json!({ "numeric": ["=", number] })).collect();
     let policies = [json!({ "a": vec![1; 4_000] }).to_string(), json!({ "a": ranges }).to_string()];
     let mut topic = String::new();
     for (number, policy) in policies.iter().cycle().take(limits::SUBSCRIPTIONS_PER_TOPIC).enumerate() {
