@@ -168,7 +168,7 @@ impl<'a> Filters<'a> {
 }
 
 impl FilterBudgets {
-    /// Refills by the time of the record and not by the clock, so that a backlog gets the budget that it had originally.
+    /// Refills by record time and not by the clock, so that a backlog gets its original budget.
     fn reserve(&mut self, account: AccountId, time: Timestamp) -> &mut Reserve {
         let interval = time.as_millis() / REFILL_MS;
         let full = || Reserve { interval, steps: RESERVE_STEPS };

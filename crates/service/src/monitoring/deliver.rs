@@ -141,7 +141,7 @@ impl Dispatcher {
         }
         for (home, count) in unfiltered {
             let account = home.account;
-            tracing::warn!(%account, count, "messages were delivered unfiltered: a filter policy exceeds its step budget");
+            tracing::warn!(%account, count, "messages were delivered unfiltered: a filter policy is over budget");
             let data = vec![Gauge::UnfilteredMessages.reading(home, count, door.clock.now())];
             propose(door, Command::PutPoints(PutPoints { account, data })).await;
         }

@@ -58,7 +58,7 @@ pub(super) fn changed_parents(child: &Alarm, value: AlarmState, view: &View<'_>)
         for found in graph.parents_after(child, (value, view.now), steps).take(PARENTS_AT_ONCE) {
             let Ok((parent, next)) = found else {
                 let account = view.namespace.account;
-                tracing::info!(%account, "composite alarms exceed the step budget of SetAlarmState; the leader updates them");
+                tracing::info!(%account, "SetAlarmState is over budget; the leader updates the remaining parents");
                 break;
             };
             parents.push((parent.clone(), next));

@@ -1,6 +1,6 @@
 //! Signatures of webhook requests.
 //!
-//! `x-conclave-signature-v2` covers the topic, the message ID, the time and the body. `x-conclave-signature` covers only
+//! `x-conclave-signature-v2` covers topic, message ID, time and body. `x-conclave-signature` covers only
 //! the body, which a tenant chooses freely with raw delivery. That has two consequences:
 //!
 //! * The first signature uses a derived key. Otherwise a tenant could obtain it for any topic by publishing the signed

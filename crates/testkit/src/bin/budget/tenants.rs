@@ -25,7 +25,7 @@ const ALARM_PATH: &str = "/alarm";
 
 pub(crate) async fn run(args: &Args) -> Result<()> {
     say(format_args!(
-        "one tenant with {} requests in flight for {} s, {NODES} nodes of one thread; targets: /healthz {HEALTH_BAR:?}, \
+        "one tenant, {} requests in flight for {} s, {NODES} nodes of one thread; targets: /healthz {HEALTH_BAR:?}, \
          alarms {ALARM_BAR:?}",
         args.costly, args.seconds
     ))?;
