@@ -7,6 +7,8 @@
 mod answer;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
+#[cfg(test)]
+mod listing_tests;
 mod sign;
 
 use std::fmt;
@@ -54,6 +56,12 @@ const REQUEST_TIMEOUT: Duration = Duration::from_mins(5);
 const READ_TIMEOUT: Duration = Duration::from_mins(1);
 /// Bytes of an answer that is no backup: a page of a listing.
 const ANSWER_BYTES: usize = 8 << 20;
+/// Bytes of an error response. Only the status of a longer one is reported.
+const ERROR_BYTES: usize = 64 << 10;
+/// Pages of one listing. S3 returns up to 1,000 objects in each.
+const MAX_LISTING_PAGES: usize = 1_000;
+/// Backups in one listing.
+const MAX_LISTED_BACKUPS: usize = 250_000;
 /// Age at which an upload that was not finished has no writer any more.
 const LEFT_AFTER: Duration = Duration::from_hours(24);
 
@@ -212,20 +220,24 @@ impl Bucket {
 
     pub(crate) async fn list(&self) -> Result<Vec<Found>, PlaceError> {
         let (prefix, mut found, mut next) = (format!("{}conclave-", self.prefix), Vec::new(), None::<String>);
-        loop {
+        for _ in 0..MAX_LISTING_PAGES {
             let mut query = vec![("list-type", "2"), ("prefix", &*prefix)];
             query.extend(next.as_deref().map(|next| ("continuation-token", next)));
             let call = Call { method: Method::GET, object: None, query: &query, body: Bytes::new() };
-            let page = elements(&self.read(call).await?).ok_or(PlaceError::Answer)?;
+            let page = parse(self.read(call).await?).await?;
             found.extend(
                 page.iter().filter(|element| element.name == "Contents").filter_map(|object| self.found(object)),
             );
+            if found.len() > MAX_LISTED_BACKUPS {
+                return Err(PlaceError::ListingTooLong { limit: MAX_LISTED_BACKUPS, unit: "backups" });
+            }
             let is_over = page.iter().all(|element| element.name != "IsTruncated" || element.text != "true");
             next = page.into_iter().find(|element| element.name == "NextContinuationToken").map(|element| element.text);
             if is_over || next.is_none() {
                 return Ok(found);
             }
         }
+        Err(PlaceError::ListingTooLong { limit: MAX_LISTING_PAGES, unit: "pages" })
     }
 
     fn found(&self, object: &Element) -> Option<Found> {
@@ -269,7 +281,7 @@ impl Bucket {
         let call = Call { method: Method::GET, object: None, query: &query, body: Bytes::new() };
         // Some stores do not list uploads.
         let Ok(listed) = self.read(call).await else { return };
-        for upload in elements(&listed).unwrap_or_default().iter().filter(|element| element.name == "Upload") {
+        for upload in parse(listed).await.unwrap_or_default().iter().filter(|element| element.name == "Upload") {
             let begun = upload.member("Initiated").and_then(|begun| begun.parse::<Moment>().ok());
             let age = begun.map(|begun| Moment::now().duration_since(begun).unsigned_abs());
             if let (Some(object), Some(id)) = (upload.member("Key"), upload.member("UploadId"))
@@ -307,7 +319,7 @@ impl Bucket {
                 Ok(Ok(answer)) => {
                     let status = answer.status();
                     let may_pass = status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS;
-                    let refused = refusal(status, &answer.whole(ANSWER_BYTES).await.unwrap_or_default());
+                    let refused = refusal(status, &answer.whole(ERROR_BYTES).await.unwrap_or_default());
                     if !may_pass {
                         return Err(refused);
                     }
@@ -359,6 +371,11 @@ impl Bucket {
     }
 }
 
+/// Parses a response off the runtime's threads: the store decides how large it is.
+async fn parse(document: String) -> Result<Vec<Element>, PlaceError> {
+    blocking(move || elements(&document).ok_or(PlaceError::Answer)).await
+}
+
 /// An upload in parts.
 struct Upload<'a> {
     bucket: &'a Bucket,
@@ -371,7 +388,7 @@ struct Upload<'a> {
 impl<'a> Upload<'a> {
     async fn begin(bucket: &'a Bucket, object: &'a str) -> Result<Self, PlaceError> {
         let begun = bucket.whole(Method::POST, object, &[("uploads", "")], Bytes::new()).await?;
-        let id = elements(&begun).and_then(|all| all.into_iter().find(|element| element.name == "UploadId"));
+        let id = parse(begun).await?.into_iter().find(|element| element.name == "UploadId");
         Ok(Self { bucket, object, id: id.ok_or(PlaceError::Answer)?.text, parts: Vec::new() })
     }
 
@@ -394,8 +411,11 @@ impl<'a> Upload<'a> {
         let query = [("uploadId", &*self.id)];
         let answer = self.bucket.whole(Method::POST, self.object, &query, message.into()).await?;
         // A store may begin its answer before it knows the outcome.
-        let has_failed = elements(&answer).is_some_and(|all| all.iter().any(|element| element.name == "Error"));
-        if has_failed { Err(refusal(StatusCode::OK, answer.as_bytes())) } else { Ok(()) }
+        blocking(move || {
+            let has_failed = elements(&answer).is_some_and(|all| all.iter().any(|element| element.name == "Error"));
+            if has_failed { Err(refusal(StatusCode::OK, answer.as_bytes())) } else { Ok(()) }
+        })
+        .await
     }
 
     async fn abort(&self) {

@@ -44,6 +44,16 @@ pub enum PlaceError {
     /// An answer that is not of S3's form.
     #[error("the store's answer cannot be read")]
     Answer,
+    /// A listing exceeds a limit.
+    #[error(
+        "the store lists more than {limit} {unit}: delete old backups, or check that the store paginates correctly"
+    )]
+    ListingTooLong {
+        /// The limit.
+        limit: usize,
+        /// The unit of the limit.
+        unit: &'static str,
+    },
     /// The pieces of the backup have ended too early.
     #[error("{0}")]
     Pieces(String),

@@ -9,6 +9,8 @@ use crate::error::PlaceError;
 const TOLD_CHARS: usize = 300;
 /// Elements within each other. S3's own answers have five at the most.
 const DEPTH: usize = 32;
+/// Elements of a document. A full page of a listing has 1,000 objects with about a dozen each.
+const MAX_ELEMENTS: usize = 32_768;
 
 /// An element with its text, and the elements in it.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -27,12 +29,13 @@ impl Element {
 
 /// The elements below the outermost one, or that one itself if it is an error; `None` for a text that is no document.
 pub(super) fn elements(document: &str) -> Option<Vec<Element>> {
-    let mut open = vec![Element::default()];
+    let (mut open, mut count) = (vec![Element::default()], 0);
     for token in Tokenizer::from(document) {
         match token.ok()? {
             // Deeper ones would take the whole stack when they are dropped.
-            Token::ElementStart { .. } if open.len() > DEPTH => return None,
+            Token::ElementStart { .. } if open.len() > DEPTH || count == MAX_ELEMENTS => return None,
             Token::ElementStart { local, .. } => {
+                count += 1;
                 open.push(Element { name: local.as_str().to_owned(), ..Element::default() });
             }
             Token::Text { text } => open.last_mut()?.text.push_str(&unescaped(text.as_str())),
@@ -102,6 +105,13 @@ mod tests {
         assert_eq!(elements("no document"), None);
         assert_eq!(elements("<a><b></a>"), None);
         assert_eq!(elements(&["<a>".repeat(1_000_000), "</a>".repeat(1_000_000)].concat()), None);
+    }
+
+    #[test]
+    fn elements_are_limited() {
+        let document = |count| format!("<a>{}</a>", "<b/>".repeat(count));
+        assert!(elements(&document(MAX_ELEMENTS - 1)).is_some());
+        assert!(elements(&document(MAX_ELEMENTS)).is_none());
     }
 
     #[test]
