@@ -1,18 +1,28 @@
 //! The difference between two values of secrets, for people: member by member for JSON objects, else line by line.
 //!
 //! Members keep their order, and numbers and nested values their spelling.
+//!
+//! The console compares values on a node's request threads, so the work and the number of changes are limited. Beyond
+//! the limits the result is coarser, and still covers every difference.
 #![warn(missing_docs)]
 
+use std::collections::BTreeSet;
 use std::fmt;
-use std::time::Duration;
+use std::ops::Range;
+use std::time::{Duration, Instant};
 
-use serde::de::{Deserializer, MapAccess, Visitor};
+use serde::de::{Deserializer, Error, MapAccess, Visitor};
 use serde_json::value::RawValue;
-use similar::{ChangeTag, TextDiff};
+use similar::algorithms::{Capture, Replace, diff_slices_deadline};
+use similar::{Algorithm, DiffTag};
 use zeroize::Zeroizing;
 
-/// Time after which the difference of lines is given less exactly.
-const PATIENCE: Duration = Duration::from_millis(200);
+/// Time after which the search for the shortest list of changed lines settles for a longer one.
+const TIMEOUT: Duration = Duration::from_millis(50);
+/// Lines of both values, without their common start and end, that are compared one by one. More are one change.
+const MAX_LINES: usize = 4_096;
+/// Members of a JSON object. A larger object is treated as text.
+const MAX_MEMBERS: usize = 2_048;
 
 /// A part of a value. It is zeroed when it is dropped.
 pub type Part = Zeroizing<String>;
@@ -20,7 +30,7 @@ pub type Part = Zeroizing<String>;
 /// A member or a line that differs.
 #[derive(PartialEq, Eq)]
 pub struct Change {
-    /// The key of the member, or `line N`.
+    /// The key of the member, `line N`, or `lines N-M`.
     pub place: String,
     /// The part of the first value; `None` if it was added.
     pub before: Option<Part>,
@@ -45,7 +55,7 @@ impl fmt::Debug for Change {
     }
 }
 
-/// The members of a JSON object, with texts unquoted; `None` for any other value.
+/// The members of a JSON object, with texts unquoted; `None` for any other value, and for more than 2,048 members.
 pub fn members(value: &str) -> Option<Vec<(String, Part)>> {
     Some(raw_members(value)?.into_iter().map(|(key, raw)| (key, unquoted(raw))).collect())
 }
@@ -60,9 +70,9 @@ pub fn object(before: &str, members: &[(&str, Part)]) -> Part {
         return Part::new(before.to_owned());
     }
     let quoted = |text: &str| Part::new(serde_json::to_string(text).unwrap_or_default());
+    let bare: BTreeSet<&str> = old.iter().filter(|(_, raw)| !is_text(raw)).map(|(key, _)| key.as_str()).collect();
     let member = |(key, text): &(&str, Part)| {
-        let was_bare = old.iter().any(|(old_key, raw)| old_key == key && !is_text(raw));
-        let is_bare = was_bare && serde_json::from_str::<&RawValue>(text).is_ok();
+        let is_bare = bare.contains(key) && serde_json::from_str::<&RawValue>(text).is_ok();
         Part::new([&quoted(key), ":", &if is_bare { text.clone() } else { quoted(text) }].concat())
     };
     let members: Vec<Part> = members.iter().map(member).collect();
@@ -103,14 +113,29 @@ fn of_members(before: &[(String, &str)], after: &[(String, &str)]) -> Vec<Change
 }
 
 fn of_lines(before: &str, after: &str) -> Vec<Change> {
-    let difference = TextDiff::configure().timeout(PATIENCE).diff_lines(before, after);
-    let changed = difference.iter_all_changes().filter(|line| line.tag() != ChangeTag::Equal).map(|line| {
-        let text = Some(Zeroizing::new(line.value().trim_end_matches('\n').to_owned()));
-        let place = format!("line {}", line.new_index().or(line.old_index()).unwrap_or(0) + 1);
-        let (before, after) = if line.tag() == ChangeTag::Delete { (text, None) } else { (None, text) };
-        Change { place, before, after }
-    });
-    changed.collect()
+    let [old, new] = [before, after].map(|text| text.split_inclusive('\n').collect::<Vec<_>>());
+    let start = old.iter().zip(&new).take_while(|(old, new)| old == new).count();
+    let (old, new) = (&old[start..], &new[start..]);
+    let end = old.iter().rev().zip(new.iter().rev()).take_while(|(old, new)| old == new).count();
+    let (old, new) = (&old[..old.len() - end], &new[..new.len() - end]);
+    if old.len() + new.len() > MAX_LINES {
+        let joined = |lines: &[&str]| (!lines.is_empty()).then(|| Part::new(lines.concat()));
+        let place = format!("lines {}-{}", start + 1, start + old.len().max(new.len()));
+        return vec![Change { place, before: joined(old), after: joined(new) }];
+    }
+    let mut edits = Replace::new(Capture::new());
+    let Ok(()) = diff_slices_deadline(Algorithm::Myers, &mut edits, old, new, Some(Instant::now() + TIMEOUT));
+    let numbered = |lines: &[&str], range: Range<usize>| -> Vec<(String, Option<Part>)> {
+        let text = |at: usize| Part::new(lines[at].trim_end_matches('\n').to_owned());
+        range.map(|at| (format!("line {}", start + at + 1), Some(text(at)))).collect()
+    };
+    let mut changes = Vec::new();
+    for edit in edits.into_inner().into_ops().iter().filter(|edit| edit.tag() != DiffTag::Equal) {
+        let (removed, added) = (numbered(old, edit.old_range()), numbered(new, edit.new_range()));
+        changes.extend(removed.into_iter().map(|(place, before)| Change { place, before, after: None }));
+        changes.extend(added.into_iter().map(|(place, after)| Change { place, before: None, after }));
+    }
+    changes
 }
 
 fn raw_members(value: &str) -> Option<Vec<(String, &str)>> {
@@ -126,6 +151,9 @@ fn raw_members(value: &str) -> Option<Vec<(String, &str)>> {
         fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
             let mut members = Vec::new();
             while let Some((key, raw)) = map.next_entry::<String, &RawValue>()? {
+                if members.len() == MAX_MEMBERS {
+                    return Err(A::Error::custom("too many members"));
+                }
                 members.push((key, raw.get()));
             }
             Ok(members)
@@ -152,6 +180,30 @@ mod tests {
         assert_eq!(told(r#"{"a":1}"#, r#"{"a": 1}"#), ["- line 1", "+ line 1"]);
         assert_eq!(told(r#"{"port":1,"pw":"a"}"#, r#"{"port":"1","pw":"b"}"#), ["~ port", "~ pw"]);
         assert_eq!(told("same", "same"), [""; 0]);
+    }
+
+    #[test]
+    fn many_changed_lines_are_one_change() {
+        let after = format!("first\n{}last", "\n".repeat(60_000));
+        assert_eq!(told("first\nold\nlast", &after), ["~ lines 2-60001"]);
+        assert_eq!(told("first\nlast", &after), ["+ lines 2-60001"]);
+        assert_eq!(told(&after, "first\nlast"), ["- lines 2-60001"]);
+        assert_eq!(between("", &after)[0].after.as_deref(), Some(&after));
+    }
+
+    #[test]
+    fn small_edit_of_a_long_value_is_exact() {
+        let half = "\n".repeat(MAX_LINES);
+        assert_eq!(told(&format!("{half}a\n{half}"), &format!("{half}b\n{half}")), ["- line 4097", "+ line 4097"]);
+        assert_eq!(told("a\nb\nc\nd", "b\nc\nx\nd\n"), ["- line 1", "- line 4", "+ line 3", "+ line 4"]);
+        assert_eq!(told("a\n", "a\na\n"), ["+ line 2"]);
+    }
+
+    #[test]
+    fn object_with_too_many_members_is_text() {
+        let object = |count| format!("{{{}}}", vec![r#""a":0"#; count].join(","));
+        assert!(members(&object(MAX_MEMBERS)).is_some());
+        assert_eq!(told("{}", &object(MAX_MEMBERS + 1)), ["- line 1", "+ line 1"]);
     }
 
     #[test]

@@ -9,7 +9,7 @@ use axum::response::{IntoResponse, Response};
 use difference::{Change, Part};
 use http::StatusCode;
 use http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
-use types::{ApiError, ErrorCode, Plaintext};
+use types::{ApiError, ErrorCode, Plaintext, limits};
 
 use super::secret::Head;
 use crate::doc::Doc;
@@ -185,7 +185,13 @@ async fn edit(visit: &Visit<'_>) -> Result<Response, ApiError> {
 /// The value in the editor's form. Browsers send each line end as CR LF; only a value that has CR LF keeps it.
 fn typed(form: &Fields, keeps_line_ends: bool) -> Result<Part, ApiError> {
     let text = if keeps_line_ends { Part::new(form.get("text").to_owned()) } else { form.lines("text") };
-    if form.has("in_rows") { rows::object(form, &text) } else { Ok(text) }
+    let text = if form.has("in_rows") { rows::object(form, &text)? } else { text };
+    // A form can be several times larger than a value. Text that cannot be saved is not compared either.
+    if text.len() > limits::SECRET_VALUE_BYTES {
+        let (length, limit) = (text.len(), limits::SECRET_VALUE_BYTES);
+        return Err(refused(format!("The value has {length} bytes, and the limit is {limit}. Shorten it.")));
+    }
+    Ok(text)
 }
 
 /// Shows the edit in rows or as a text.
