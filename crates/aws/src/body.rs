@@ -1,12 +1,7 @@
 //! The body of a request: whole, bounded in bytes and in time, and zeroed afterwards, since it may hold a value.
 
-use std::io::Read;
-
 use axum::body::{Body, HttpBody};
 use bytes::Bytes;
-use flate2::read::GzDecoder;
-use http::HeaderMap;
-use http::header::CONTENT_ENCODING;
 use http_body_util::BodyExt;
 use service::Held;
 use tokio::time::timeout;
@@ -24,29 +19,6 @@ pub(crate) async fn read(body: Body, held: &Held) -> Result<Zeroizing<Vec<u8>>, 
     match timeout(limits::BODY_TIMEOUT, collect(body, held)).await {
         Ok(result) => result,
         Err(_) => Err(ApiError::new(ErrorCode::RequestTimeout, "The request body did not come in time.")),
-    }
-}
-
-/// Returns whether a body is compressed, as SDKs compress a large PutMetricData.
-pub(crate) fn is_gzip(headers: &HeaderMap) -> bool {
-    headers.get(CONTENT_ENCODING).is_some_and(|encoding| encoding.as_bytes().eq_ignore_ascii_case(b"gzip"))
-}
-
-/// Unpacks such a body.
-///
-/// # Errors
-/// Serialization; RequestTooLarge if it becomes larger than a body may be.
-pub(crate) fn unpacked(packed: &[u8]) -> Result<Zeroizing<Vec<u8>>, ApiError> {
-    let mut body = Zeroizing::new(Vec::new());
-    let read = GzDecoder::new(packed).take(limits::REQUEST_BODY_BYTES as u64 + 1).read_to_end(&mut body);
-    match read {
-        Ok(bytes) if bytes <= limits::REQUEST_BODY_BYTES => Ok(body),
-        Ok(_) => {
-            let text =
-                format!("The request body is larger than {} bytes when it is unpacked.", limits::REQUEST_BODY_BYTES);
-            Err(ApiError::new(ErrorCode::RequestTooLarge, text))
-        }
-        Err(_) => Err(ApiError::new(ErrorCode::Serialization, "The request body is not in the format gzip.")),
     }
 }
 
@@ -70,7 +42,7 @@ async fn collect(mut body: Body, held: &Held) -> Result<Zeroizing<Vec<u8>>, ApiE
 }
 
 /// Appends like a vector, but leaves no copy behind when it has to move.
-fn append(whole: &mut Zeroizing<Vec<u8>>, more: &[u8]) {
+pub(crate) fn append(whole: &mut Zeroizing<Vec<u8>>, more: &[u8]) {
     let needed = whole.len() + more.len();
     if needed > whole.capacity() {
         let mut moved = Zeroizing::new(Vec::with_capacity(needed.max(2 * whole.capacity())));
@@ -109,7 +81,7 @@ mod tests {
     }
 
     async fn read(body: Body) -> Result<Zeroizing<Vec<u8>>, ApiError> {
-        super::read(body, &Intake::default().begin(0).unwrap()).await
+        super::read(body, &Intake::default().begin(None, 0).unwrap()).await
     }
 
     async fn refusal(body: Body) -> ErrorCode {

@@ -31,7 +31,7 @@ use crate::aws_service::{AwsService, Format, Protocol, accepts_json};
 use crate::operation::{Form, Operation, target};
 use crate::respond::respond;
 use crate::sigv4::{Expected, Received, SignedRequest, SigningKeys};
-use crate::{body, cbor, json, query};
+use crate::{body, cbor, gzip, json, query};
 
 /// Region that SDKs sign for when a service has none.
 pub(crate) const GLOBAL_REGION: &str = "us-east-1";
@@ -150,7 +150,7 @@ impl<A: UseCases> Front<A> {
         let (mut operation, protocol) = (asked.named(), asked.protocol());
         let received = self.receive(asked, &head, body, request_id, &mut operation).await;
         *spoken_for = operation.map_or(*spoken_for, Operation::service);
-        let (_held, caller, body) = received.inspect_err(|error| {
+        let (held, caller, body) = received.inspect_err(|error| {
             let turned_away = TurnedAway {
                 operation: operation.map(Operation::declared),
                 request_id,
@@ -165,8 +165,8 @@ impl<A: UseCases> Front<A> {
         })?;
         let operation = operation.ok_or(ErrorCode::UnknownOperation)?;
         let format = operation.service().format(protocol, accepts_json(&head.headers));
-        let is_packed = operation.service() == AwsService::CloudWatch && body::is_gzip(&head.headers);
-        self.run(operation, (protocol, format), &caller, body, is_packed).await
+        let is_packed = operation.service() == AwsService::CloudWatch && gzip::is_used(&head.headers);
+        self.run(operation, (protocol, format), &caller, (body, &held), is_packed).await
     }
 
     /// Reads a request as far as no secret is needed: its sender, and the bytes of its input, which take room until it
@@ -179,10 +179,10 @@ impl<A: UseCases> Front<A> {
         request_id: &str,
         known: &mut Option<Operation>,
     ) -> Result<(Held, Caller, Zeroizing<Vec<u8>>), ApiError> {
-        let held = self.api.intake().begin(body.size_hint().lower())?;
-        let body = body::read(body, &held).await?;
         let peer = peer(head);
-        let is_packed_form = asked.protocol() == Protocol::Query && body::is_gzip(&head.headers);
+        let held = self.api.intake().begin(peer, body.size_hint().lower())?;
+        let body = body::read(body, &held).await?;
+        let is_packed_form = asked.protocol() == Protocol::Query && gzip::is_used(&head.headers);
         let (operation, input) = match is_packed_form {
             // Its name is packed too, and no other operation is ever compressed.
             true => (Operation::put_metric_data()?, &body[..]),
@@ -232,7 +232,7 @@ impl<A: UseCases> Front<A> {
         operation: Operation,
         (protocol, format): (Protocol, Format),
         caller: &Caller,
-        body: Zeroizing<Vec<u8>>,
+        (body, held): (Zeroizing<Vec<u8>>, &Held),
         is_packed: bool,
     ) -> Result<Answer<Bytes>, ApiError> {
         let mut asked = self.api.catalog().request(operation.declared());
@@ -240,7 +240,7 @@ impl<A: UseCases> Front<A> {
             self.api.prove(Some(operation.declared()), caller).await?;
         }
         let message = operation.declared().request;
-        let body = if is_packed { body::unpacked(&body) } else { Ok(body) };
+        let body = if is_packed { gzip::decompress(&body, held) } else { Ok(body) };
         let read = body.and_then(|body| match protocol {
             Protocol::Json | Protocol::Json10 => json::read(&body, message, asked.input()),
             Protocol::Cbor => cbor::read(&body, message, asked.input()),

@@ -14,6 +14,7 @@ mod cbor;
 mod front;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
+mod gzip;
 mod json;
 mod operation;
 mod query;

@@ -70,11 +70,11 @@ impl<A: UseCases> Signatures<A> {
 
     /// Reads the body, and all of the signature that needs no secret. The gRPC front counts the bytes of the body anew.
     async fn read(&self, head: &Parts, body: Body) -> Result<(SignedRequest, Zeroizing<Vec<u8>>), ApiError> {
-        let held = self.api.intake().begin(body.size_hint().lower())?;
+        let peer = head.extensions.get::<ConnectionInfo>().map(|connection| connection.peer_addr.ip());
+        let held = self.api.intake().begin(peer, body.size_hint().lower())?;
         let body = body::read(body, &held).await?;
         let expected = Expected { service: SIGNING_NAME, regions: &self.regions, now: self.api.now() };
         let signed = SignedRequest::parse(&Received::new(head, &body), &expected, &self.keys);
-        let peer = head.extensions.get::<ConnectionInfo>().map(|connection| connection.peer_addr.ip());
         Ok((signed.map_err(|error| self.api.nameless(peer, error))?, body))
     }
 }

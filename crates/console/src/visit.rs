@@ -1,7 +1,7 @@
 //! One request of a person who has signed in, and the operations that it asks for.
 
 use std::any::Any;
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
 use api::{OPERATIONS, RequestInput};
@@ -169,14 +169,17 @@ pub(crate) fn caller(head: &Parts, region: Region) -> Caller {
         region,
         consistency: None,
         request_id: new_token(),
-        // Without TLS the console listens on this machine alone.
-        peer: Some(connection.map_or(IpAddr::V4(Ipv4Addr::LOCALHOST), |connection| connection.peer_addr.ip())),
+        peer: peer(head),
         user_agent: user_agent.map(|text| text.chars().take(USER_AGENT_CHARS).collect()),
         tls: connection.and_then(|connection| connection.tls),
         host: None,
         arrived: Instant::now(),
         patience: None,
     }
+}
+
+fn peer(head: &Parts) -> Option<IpAddr> {
+    head.extensions.get::<ConnectionInfo>().map(|connection| connection.peer_addr.ip())
 }
 
 pub(crate) fn cookie(head: &Parts) -> Option<Plaintext> {
@@ -200,8 +203,8 @@ pub(crate) fn with_cookie(mut response: Response, cookie: Option<&Plaintext>) ->
 }
 
 /// Reads a form of so many bytes at most. It takes its room in the node as it arrives.
-pub(crate) async fn form(service: &Service, mut body: Body, most: usize) -> Result<Fields, ApiError> {
-    let held = service.intake().begin(0)?;
+pub(crate) async fn form(service: &Service, head: &Parts, mut body: Body, most: usize) -> Result<Fields, ApiError> {
+    let held = service.intake().begin(peer(head), 0)?;
     let too_large = || ApiError::new(ErrorCode::RequestTooLarge, "The form is too large, or did not arrive in time.");
     let read = async {
         let mut parts = Vec::new();

@@ -145,6 +145,7 @@ async fn admit<U: UseCases>(use_cases: &U, request: &mut Request, id: &RequestId
         request.extensions_mut().remove::<CallSignature>();
     }
     let connection = request.extensions().get::<ConnectionInfo>();
+    let peer = connection.map(|connection| connection.peer_addr.ip());
     let is_certified = connection.is_some_and(|connection| connection.client_identity.is_some());
     match request.extensions().get::<CallSignature>() {
         _ if is_certified || is_for_anybody => {}
@@ -152,10 +153,10 @@ async fn admit<U: UseCases>(use_cases: &U, request: &mut Request, id: &RequestId
         Some(CallSignature(Err(error))) => return Err(error.clone()),
         None => {
             let error = ApiError::new(ErrorCode::MissingAuthenticationToken, NO_CERTIFICATE);
-            return Err(use_cases.nameless(connection.map(|connection| connection.peer_addr.ip()), error));
+            return Err(use_cases.nameless(peer, error));
         }
     }
-    let held = use_cases.intake().begin(request.body().size_hint().lower())?;
+    let held = use_cases.intake().begin(peer, request.body().size_hint().lower())?;
     if is_for_anybody || is_certified && FOR_ANY_CERTIFICATE.contains(&request.uri().path()) {
         return Ok(Admitted { held, most: limits::UNPROVED_BODY_BYTES });
     }

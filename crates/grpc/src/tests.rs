@@ -256,9 +256,10 @@ async fn an_address_that_brings_too_many_nameless_calls_is_throttled() {
 async fn a_node_without_room_says_so_and_gets_all_of_it_back() {
     let fake = Fake::new();
     let mut all = Vec::new();
-    while let Ok(held) = fake.intake.begin(0) {
+    while let Ok(held) = fake.intake.begin(Some([127, 0, 0, 1].into()), 0) {
         all.push(held);
     }
+    while all[0].grow(1).is_ok() {}
     let status = secrets(&fake).describe_secret(describe()).await.unwrap_err();
     assert_eq!(status.code(), Code::Unavailable);
     assert_eq!(wire_error(&status).code, Some(ErrorCode::ServiceUnavailable));

@@ -38,7 +38,8 @@ pub use handler::{Answering, Handler};
 pub use identity::{ClientIdentity, PeerIdentity};
 pub use refused::Lately;
 pub use serve::{
-    ConnectionInfo, Leaving, ListenerLimits, ListenerStats, ServeHandle, serve, serve_peers, serve_until_retired,
+    ConnectionInfo, Leaving, ListenerLimits, ListenerStats, ServeHandle, serve, serve_peers, serve_plaintext,
+    serve_until_retired,
 };
 pub use unsent::{AnswerBytes, Endless, Leisure};
 pub use wrong_server::WrongServer;

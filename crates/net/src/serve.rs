@@ -16,11 +16,13 @@
 //! Bodies are bounded by the fronts, in bytes and time. A panic in a handler ends its connection on HTTP/1 and its
 //! stream on HTTP/2, and nothing else.
 
+mod plaintext;
+
 use std::io;
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, SystemTime};
 
 use axum::body::Body;
@@ -32,8 +34,8 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use rustls::pki_types::CertificateDer;
+use tasks::{FairPool, Permit, PoolLimits, Source};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::{JoinError, JoinHandle, JoinSet};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_rustls::server::TlsStream;
@@ -51,6 +53,8 @@ use crate::seen::SeenClients;
 use crate::tls::{ClientTrust, H2, OWN_H2, Port, ServerTls};
 use crate::together::Together;
 use crate::unsent::Unsent;
+
+pub use plaintext::serve_plaintext;
 
 /// Pause after an accept that failed for want of resources, such as file descriptors.
 const ACCEPT_RETRY_PAUSE: Duration = Duration::from_millis(250);
@@ -97,6 +101,8 @@ impl Leaving {
 pub struct ListenerLimits {
     /// Connections at once; one more is accepted and dropped.
     pub connections: usize,
+    /// The percentage that one source address may use of the connections and unsent bytes that others have left.
+    pub source_share_percent: u8,
     /// Time for a TLS handshake.
     pub handshake_timeout: Duration,
     /// Time for the first request of a connection, with its headers.
@@ -130,6 +136,8 @@ impl ListenerLimits {
     pub const fn client() -> Self {
         Self {
             connections: limits::CLIENT_CONNECTIONS,
+            // All clients may be behind one proxy.
+            source_share_percent: 90,
             handshake_timeout: limits::TLS_HANDSHAKE_TIMEOUT,
             header_timeout: limits::HEADER_TIMEOUT,
             idle_timeout: limits::IDLE_TIMEOUT,
@@ -165,13 +173,16 @@ impl ListenerLimits {
             ..Self::client()
         }
     }
+
+    fn pool(&self, capacity: usize) -> FairPool<Source> {
+        FairPool::new(PoolLimits { capacity, share_percent: self.source_share_percent, waiters: 0 })
+    }
 }
 
 /// Counters of one listener, for metrics.
 #[derive(Debug)]
 pub struct ListenerStats {
-    slots: Arc<Semaphore>,
-    connections: usize,
+    slots: FairPool<Source>,
     refused: AtomicU64,
     failed_handshakes: AtomicU64,
     refused_certificates: AtomicU64,
@@ -181,10 +192,10 @@ pub struct ListenerStats {
 impl ListenerStats {
     /// Connections that are open now, handshakes included.
     pub fn connections(&self) -> usize {
-        self.connections.saturating_sub(self.slots.available_permits())
+        self.slots.in_use()
     }
 
-    /// Connections that were dropped because the listener was full, since its start.
+    /// Connections that were dropped because the listener or the share of their source was full, since its start.
     pub fn refused(&self) -> u64 {
         self.refused.load(Ordering::Relaxed)
     }
@@ -278,15 +289,14 @@ fn listen(
     retired: CancellationToken,
 ) -> ServeHandle {
     let stats = Arc::new(ListenerStats {
-        slots: Arc::new(Semaphore::new(limits.connections)),
-        connections: limits.connections,
+        slots: limits.pool(limits.connections),
         refused: AtomicU64::new(0),
         failed_handshakes: AtomicU64::new(0),
         refused_certificates: AtomicU64::new(0),
         clients: SeenClients::default(),
     });
     let acceptor = Acceptor::new(tls, limits.certificate_notice);
-    let room = Arc::new(AtomicUsize::new(limits.unsent_bytes));
+    let room = limits.pool(limits.unsent_bytes);
     let port = Listener {
         acceptor,
         port: tls.port(),
@@ -310,8 +320,8 @@ struct Listener {
     exchange: Option<Arc<dyn ServingExchange>>,
     http: auto::Builder<TokioExecutor>,
     limits: ListenerLimits,
-    /// The part of [`ListenerLimits::unsent_bytes`] that is left.
-    room: Arc<AtomicUsize>,
+    /// The pool of [`ListenerLimits::unsent_bytes`].
+    room: FairPool<Source>,
     stats: Arc<ListenerStats>,
     /// Client certificates whose fault the log has told.
     told: Lately,
@@ -350,7 +360,7 @@ async fn accept(socket: TcpListener, listener: Arc<Listener>) {
             accepted = socket.accept() => accepted,
         };
         match accepted {
-            Ok((stream, peer_addr)) => match listener.stats.slots.clone().try_acquire_owned() {
+            Ok((stream, peer_addr)) => match listener.stats.slots.try_acquire(peer_addr.ip().into(), 1) {
                 Ok(slot) => {
                     connections.spawn(listener.clone().connection(stream, peer_addr, slot));
                 }
@@ -391,7 +401,7 @@ fn log_panic(ended: Result<(), JoinError>) {
 }
 
 impl Listener {
-    async fn connection(self: Arc<Self>, stream: TcpStream, peer_addr: SocketAddr, _slot: OwnedSemaphorePermit) {
+    async fn connection(self: Arc<Self>, stream: TcpStream, peer_addr: SocketAddr, _slot: Permit<Source>) {
         let (retired, trust) = (self.retired.is_cancelled(), self.acceptor.trust());
         let handshake = timeout(self.limits.handshake_timeout, self.handshake(stream, peer_addr, retired));
         let handshake = tokio::select! {
@@ -494,7 +504,7 @@ impl Listener {
             Some(refused) => Stay::refused(refused),
             None => Stay::of(self.port, info.leaf.as_deref(), self.limits.certificate_notice),
         };
-        let unsent = Unsent::new(self.room.clone());
+        let unsent = Unsent::new(self.room.clone(), peer_addr.ip().into());
         let is_bounded = self.limits.unsent_bytes < usize::MAX;
         let service = service_fn({
             let (app, asked, unsent) = (self.app.clone(), asked.clone(), unsent.clone());

@@ -6,7 +6,6 @@
 
 use std::collections::VecDeque;
 use std::pin::Pin;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -14,6 +13,7 @@ use std::time::Duration;
 use axum::body::{Body, Bytes, HttpBody};
 use http::Response;
 use hyper::body::{Frame, SizeHint};
+use tasks::{FairPool, Permit, Source};
 use tokio::time::{Instant, sleep_until};
 
 /// Bytes that an answer counts beside its body, for its headers, its stream and its task.
@@ -40,8 +40,9 @@ pub(crate) struct NoRoom;
 /// The answers of one connection that wait, in the order in which they came.
 #[derive(Debug)]
 pub(crate) struct Unsent {
-    /// Free bytes of the port.
-    room: Arc<AtomicUsize>,
+    /// The bytes of the port, of which each source address has a share.
+    room: FairPool<Source>,
+    source: Source,
     waiting: Mutex<Waiting>,
 }
 
@@ -53,8 +54,8 @@ struct Waiting {
 }
 
 impl Unsent {
-    pub(crate) fn new(room: Arc<AtomicUsize>) -> Arc<Self> {
-        Arc::new(Self { room, waiting: Mutex::default() })
+    pub(crate) fn new(room: FairPool<Source>, source: Source) -> Arc<Self> {
+        Arc::new(Self { room, source, waiting: Mutex::default() })
     }
 
     /// Counts an answer until its last byte is given up, or copied into the bounded buffers of its connection.
@@ -72,14 +73,12 @@ impl Unsent {
 
     /// Takes room for so many bytes, at the end of the line, as if they came that much later.
     fn place(self: &Arc<Self>, bytes: usize, leisure: Duration) -> Result<Arc<Place>, NoRoom> {
-        let bytes = bytes.saturating_add(OVERHEAD_BYTES);
-        let take = |free: usize| free.checked_sub(bytes);
-        self.room.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take).map_err(|_| NoRoom)?;
+        let bytes = self.room.try_acquire(self.source, bytes.saturating_add(OVERHEAD_BYTES)).map_err(|_| NoRoom)?;
         let mut waiting = self.waiting.lock().unwrap_or_else(PoisonError::into_inner);
         let number = waiting.first + waiting.since.len() as u64;
         waiting.since.push_back(Some(Instant::now() + leisure));
         drop(waiting);
-        Ok(Arc::new(Place { line: self.clone(), number, bytes }))
+        Ok(Arc::new(Place { line: self.clone(), number, _bytes: bytes }))
     }
 
     /// Comes back once an answer has waited for longer than `patience`, and for twice as long at the most.
@@ -112,12 +111,11 @@ impl Unsent {
 struct Place {
     line: Arc<Unsent>,
     number: u64,
-    bytes: usize,
+    _bytes: Permit<Source>,
 }
 
 impl Drop for Place {
     fn drop(&mut self) {
-        self.line.room.fetch_add(self.bytes, Ordering::Relaxed);
         self.line.end(self.number);
     }
 }
@@ -181,15 +179,29 @@ impl HttpBody for Kept {
 
 #[cfg(test)]
 mod tests {
+    use tasks::PoolLimits;
+
     use super::*;
 
     fn answer(bytes: usize) -> Response<Body> {
         Response::new(Body::from(vec![0; bytes]))
     }
 
-    fn line(bytes: usize) -> (Arc<AtomicUsize>, Arc<Unsent>) {
-        let room = Arc::new(AtomicUsize::new(bytes));
-        (room.clone(), Unsent::new(room))
+    fn source(host: u8) -> Source {
+        std::net::IpAddr::from([192, 0, 2, host]).into()
+    }
+
+    fn line(capacity: usize) -> (FairPool<Source>, Arc<Unsent>) {
+        let room = FairPool::new(PoolLimits { capacity, share_percent: 100, waiters: 0 });
+        (room.clone(), Unsent::new(room, source(1)))
+    }
+
+    #[tokio::test]
+    async fn unread_responses_of_one_source_do_not_block_another() {
+        let room = FairPool::new(PoolLimits { capacity: 1 << 20, share_percent: 90, waiters: 0 });
+        let [greedy, other] = [1, 2].map(|host| Unsent::new(room.clone(), source(host)));
+        let _unread: Vec<_> = std::iter::from_fn(|| greedy.keep(answer(0)).ok()).collect();
+        other.keep(answer(1_000)).unwrap();
     }
 
     #[tokio::test]
@@ -201,9 +213,9 @@ mod tests {
         let sent = std::future::poll_fn(|context| Pin::new(&mut one).poll_frame(context)).await.unwrap().unwrap();
         drop(one);
         let bytes = sent.into_data().unwrap();
-        assert_eq!((bytes.len(), room.load(Ordering::Relaxed)), (100, OVERHEAD_BYTES));
+        assert_eq!((bytes.len(), room.in_use()), (100, OVERHEAD_BYTES + 100));
         drop(bytes);
-        assert_eq!(room.load(Ordering::Relaxed), 2 * OVERHEAD_BYTES + 100);
+        assert_eq!(room.in_use(), 0);
         line.keep(answer(100)).unwrap();
     }
 
@@ -213,7 +225,7 @@ mod tests {
         let mut streamed = answer(0);
         streamed.extensions_mut().insert(AnswerBytes(1 << 19));
         let kept = line.keep(streamed).unwrap();
-        assert_eq!(room.load(Ordering::Relaxed), (1 << 19) - OVERHEAD_BYTES);
+        assert_eq!(room.in_use(), (1 << 19) + OVERHEAD_BYTES);
         drop(kept);
     }
 
@@ -232,13 +244,13 @@ mod tests {
         let is_stuck = async || tokio::time::timeout(3 * patience, line.is_stuck(patience)).await.is_ok();
         assert!(!is_stuck().await);
         let one = next().await.unwrap();
-        assert_eq!((&*one, room.load(Ordering::Relaxed)), (&b"one"[..], OVERHEAD_BYTES - 3));
+        assert_eq!((&*one, room.in_use()), (&b"one"[..], OVERHEAD_BYTES + 3));
         assert!(next().await.is_err(), "there is room for one");
         assert!(is_stuck().await);
         drop(one);
         assert!(!is_stuck().await);
         assert_eq!(&*next().await.unwrap(), b"three");
-        assert_eq!(room.load(Ordering::Relaxed), 2 * OVERHEAD_BYTES);
+        assert_eq!(room.in_use(), 0);
     }
 
     #[tokio::test(start_paused = true)]

@@ -522,7 +522,7 @@ async fn peers_are_verified_on_each_connection() {
 async fn connections_above_the_bound_are_dropped_until_one_ends() {
     const BOUND: usize = 10;
     let pki = Pki::new();
-    let limits = ListenerLimits { connections: BOUND, ..ListenerLimits::client() };
+    let limits = ListenerLimits { connections: BOUND, source_share_percent: 100, ..ListenerLimits::client() };
     let server = start(pki.client_port(), limits).await;
     let stats = server.handle.stats().clone();
     let config = dial(&pki.clients, None);
@@ -549,6 +549,24 @@ async fn connections_above_the_bound_are_dropped_until_one_ends() {
     for sender in &mut held {
         assert_eq!(ask(sender, "/who").await.unwrap(), "nobody");
     }
+}
+
+#[cfg(target_os = "linux")] // Other systems have only one loopback address.
+#[tokio::test]
+async fn idle_connections_of_one_source_leave_the_port_open() {
+    const BOUND: usize = 10;
+    let pki = Pki::new();
+    let limits = ListenerLimits { connections: BOUND, handshake_timeout: PATIENCE, ..ListenerLimits::client() };
+    let server = start(pki.client_port(), limits).await;
+    let mut idle = Vec::new();
+    for _ in 0..2 * BOUND {
+        let socket = tokio::net::TcpSocket::new_v4().unwrap();
+        socket.bind("127.0.0.2:0".parse().unwrap()).unwrap();
+        idle.push(socket.connect(server.address).await.unwrap());
+    }
+    let stats = server.handle.stats();
+    eventually(|| stats.refused() == 11).await;
+    assert_eq!(ask_once(server.address, &dial(&pki.clients, None)).await.unwrap(), "nobody");
 }
 
 #[tokio::test]
@@ -594,6 +612,7 @@ async fn a_client_that_does_not_take_its_answer_is_cut_off_and_others_have_room_
     let pki = Pki::new();
     let limits = ListenerLimits {
         unsent_bytes: LARGE_BYTES + (1 << 20),
+        source_share_percent: 100,
         // The others ask within this time.
         send_timeout: Duration::from_secs(3),
         ..ListenerLimits::client()

@@ -1,97 +1,113 @@
-//! The bytes of requests that a node holds before it knows their senders, over all connections.
+//! The memory that a node holds for requests, over all connections.
 //!
-//! A request counts from its head until its answer. Its body counts as it arrives, not as announced, so a client that
-//! announces much and sends nothing takes nothing from others. The last part of the bytes is for small requests, as
-//! nearly all are: large bodies cannot keep reads out.
+//! A request counts from its head until its response. Its body counts as it arrives, not as announced, so a client that
+//! announces much and sends nothing takes nothing from others. Large bodies can use only a part of the memory, so they
+//! cannot block reads. The sender is not yet authenticated, so each source address has a share.
 
 use std::fmt;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::net::IpAddr;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use tasks::{Exhausted, FairPool, Permit, PoolLimits, Source};
 use types::{ApiError, ErrorCode, limits};
 
+/// The share of one source address. It is large because all clients may be behind one proxy.
+const SOURCE_SHARE_PERCENT: u8 = 90;
 const FULL: &str = "The node holds as many requests as it can. Nothing was changed.";
 
-/// The bytes that requests may take; clones share them.
+/// The memory that requests may use. Clones share it.
 #[derive(Clone, Debug)]
 pub struct Intake {
-    free: Arc<AtomicUsize>,
+    all: FairPool<Option<Source>>,
+    /// Requests with large bodies are charged here too.
+    large: FairPool<Option<Source>>,
 }
 
 impl Default for Intake {
     fn default() -> Self {
-        Self::of(limits::INTAKE_BYTES)
+        let pool = |capacity| FairPool::new(PoolLimits { capacity, share_percent: SOURCE_SHARE_PERCENT, waiters: 0 });
+        Self { all: pool(limits::INTAKE_BYTES), large: pool(limits::INTAKE_BYTES - limits::INTAKE_RESERVE_BYTES) }
     }
 }
 
 impl Intake {
-    fn of(bytes: usize) -> Self {
-        Self { free: Arc::new(AtomicUsize::new(bytes)) }
-    }
-
-    /// Lets a request begin that announces a body of so many bytes.
+    /// Admits a request from `peer` that announces a body of so many bytes.
     ///
     /// # Errors
-    /// ServiceUnavailable when there is no room; the body should not be read then.
-    pub fn begin(&self, announced: u64) -> Result<Held, ApiError> {
-        let held = Held(Arc::new(Share { free: self.free.clone(), bytes: AtomicUsize::new(0) }));
-        held.grow(limits::REQUEST_OVERHEAD_BYTES)?;
-        // Only asked for, not taken: it is taken as it comes.
+    /// ServiceUnavailable if the memory or the peer's share is exhausted. The body should not be read then.
+    pub fn begin(&self, peer: Option<IpAddr>, announced: u64) -> Result<Held, ApiError> {
+        let source = peer.map(Source::from);
         let announced = usize::try_from(announced).unwrap_or(usize::MAX).min(limits::REQUEST_BODY_BYTES);
-        if self.free.load(Ordering::Relaxed) < announced.saturating_add(kept_from(announced)) {
-            return Err(full());
+        // The announced bytes are only tested here. They are charged as they arrive.
+        let mut all = self.all.try_acquire(source, limits::REQUEST_OVERHEAD_BYTES + announced).map_err(full)?;
+        all.shrink(announced);
+        if announced > limits::SMALL_BODY_BYTES {
+            drop(self.large.try_acquire(source, limits::REQUEST_OVERHEAD_BYTES + announced).map_err(full)?);
         }
-        Ok(held)
+        let charge = Charge { source, body_bytes: 0, all, large_pool: self.large.clone(), large: None };
+        Ok(Held(Arc::new(Mutex::new(charge))))
     }
 
-    /// Bytes that are held now.
+    /// Returns the bytes that are held now.
     pub fn held(&self) -> usize {
-        limits::INTAKE_BYTES.saturating_sub(self.free.load(Ordering::Relaxed))
+        self.all.in_use()
     }
 }
 
-/// The bytes of one request; they are free again when the last clone is dropped.
+/// The memory of one request. It is released when the last clone is dropped.
 #[derive(Clone)]
-pub struct Held(Arc<Share>);
+pub struct Held(Arc<Mutex<Charge>>);
 
-struct Share {
-    free: Arc<AtomicUsize>,
-    bytes: AtomicUsize,
+struct Charge {
+    source: Option<Source>,
+    body_bytes: usize,
+    all: Permit<Option<Source>>,
+    large_pool: FairPool<Option<Source>>,
+    /// Present once the body is large.
+    large: Option<Permit<Option<Source>>>,
 }
 
 impl Held {
-    /// Takes more bytes, before they are kept.
+    /// Charges more bytes of the body, before they are stored.
     ///
     /// # Errors
-    /// ServiceUnavailable when there is no room.
+    /// ServiceUnavailable if the memory or the peer's share is exhausted.
     pub fn grow(&self, more: usize) -> Result<(), ApiError> {
-        let body = (self.0.bytes.load(Ordering::Relaxed) + more).saturating_sub(limits::REQUEST_OVERHEAD_BYTES);
-        let kept = kept_from(body);
-        let take = |free: usize| free.checked_sub(more).filter(|left| *left >= kept);
-        self.0.free.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take).map_err(|_| full())?;
-        self.0.bytes.fetch_add(more, Ordering::Relaxed);
-        Ok(())
+        self.lock().grow(more).map_err(full)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Charge> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Charge {
+    fn grow(&mut self, more: usize) -> Result<(), Exhausted> {
+        self.all.grow(more)?;
+        let body_bytes = self.body_bytes + more;
+        let charged = match &mut self.large {
+            Some(large) => large.grow(more),
+            None if body_bytes <= limits::SMALL_BODY_BYTES => Ok(()),
+            None => {
+                let large = self.large_pool.try_acquire(self.source, limits::REQUEST_OVERHEAD_BYTES + body_bytes);
+                large.map(|large| self.large = Some(large))
+            }
+        };
+        match charged {
+            Ok(()) => self.body_bytes = body_bytes,
+            Err(Exhausted) => self.all.shrink(more),
+        }
+        charged
     }
 }
 
 impl fmt::Debug for Held {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Held({})", self.0.bytes.load(Ordering::Relaxed))
+        write!(f, "Held({})", self.lock().body_bytes)
     }
 }
 
-impl Drop for Share {
-    fn drop(&mut self) {
-        self.free.fetch_add(*self.bytes.get_mut(), Ordering::Relaxed);
-    }
-}
-
-/// Bytes that a body of this size must leave free.
-const fn kept_from(body: usize) -> usize {
-    if body > limits::SMALL_BODY_BYTES { limits::INTAKE_RESERVE_BYTES } else { 0 }
-}
-
-fn full() -> ApiError {
+fn full(_: Exhausted) -> ApiError {
     ApiError::new(ErrorCode::ServiceUnavailable, FULL)
 }
 
@@ -100,43 +116,54 @@ mod tests {
     use super::*;
 
     const OVERHEAD: usize = limits::REQUEST_OVERHEAD_BYTES;
+    const LARGE: usize = limits::REQUEST_BODY_BYTES;
 
-    fn refused(result: Result<Held, ApiError>) -> bool {
-        result.is_err_and(|error| error.code == ErrorCode::ServiceUnavailable)
+    fn receive(intake: &Intake, host: u8, bytes: usize) -> Result<Held, ApiError> {
+        let held = intake.begin(Some([192, 0, 2, host].into()), bytes as u64)?;
+        held.grow(bytes).map(|()| held)
+    }
+
+    fn fill(intake: &Intake, host: u8, bytes: usize) -> Vec<Held> {
+        std::iter::from_fn(|| receive(intake, host, bytes).ok()).collect()
     }
 
     #[test]
-    fn large_bodies_leave_room_for_small_requests() {
-        let intake = Intake::of(limits::INTAKE_RESERVE_BYTES + 3 * OVERHEAD + (1 << 20));
-        let large = intake.begin(1 << 20).unwrap();
-        large.grow(1 << 20).unwrap();
-        let second = intake.begin(10).unwrap();
-        second.grow(limits::SMALL_BODY_BYTES).unwrap();
-        // The client has announced fewer bytes than it sends, and there is no room for the rest.
-        assert!(second.grow(OVERHEAD).is_err());
-        assert!(refused(intake.begin(1 << 20)));
-        assert!(intake.begin(100).is_ok());
-        drop(large);
-        assert!(intake.begin(1 << 20).is_ok());
+    fn one_source_cannot_block_another() {
+        let intake = Intake::default();
+        let flood = [LARGE, 0].map(|bytes| fill(&intake, 1, bytes));
+        assert_eq!(receive(&intake, 1, 0).unwrap_err().code, ErrorCode::ServiceUnavailable);
+        receive(&intake, 2, LARGE).unwrap();
+        drop(flood);
+        assert_eq!((intake.held(), intake.large.in_use()), (0, 0));
     }
 
     #[test]
-    fn a_request_that_does_not_begin_or_grow_takes_nothing() {
-        let intake = Intake::of(2 * OVERHEAD);
-        let all: Vec<Held> = (0..2).map(|_| intake.begin(0).unwrap()).collect();
-        assert!(refused(intake.begin(0)));
-        assert!(all[0].grow(1).is_err());
-        let copy = all[0].clone();
-        drop(all);
-        assert_eq!(intake.free.load(Ordering::Relaxed), OVERHEAD);
+    fn large_bodies_leave_capacity_for_small_requests() {
+        let intake = Intake::default();
+        let _flood: Vec<_> = (1..=8).map(|host| fill(&intake, host, LARGE)).collect();
+        assert!(intake.held() <= limits::INTAKE_BYTES - limits::INTAKE_RESERVE_BYTES);
+        let small = receive(&intake, 1, limits::SMALL_BODY_BYTES).unwrap();
+        // The client sends more than it announced.
+        let before = intake.held();
+        assert!(small.grow(LARGE).is_err());
+        assert_eq!(intake.held(), before);
+    }
+
+    #[test]
+    fn last_clone_releases_the_memory() {
+        let intake = Intake::default();
+        let held = receive(&intake, 1, 100).unwrap();
+        let copy = held.clone();
+        drop(held);
+        assert_eq!(intake.held(), OVERHEAD + 100);
         drop(copy);
-        assert_eq!(intake.free.load(Ordering::Relaxed), 2 * OVERHEAD);
+        assert_eq!(intake.held(), 0);
     }
 
     #[test]
     fn announcing_takes_nothing() {
         let intake = Intake::default();
-        let many: Vec<Held> = (0..1_000).map(|_| intake.begin(1 << 20).unwrap()).collect();
+        let many: Vec<Held> = (0..1_000).map(|_| intake.begin(None, 1 << 20).unwrap()).collect();
         assert_eq!(intake.held(), many.len() * OVERHEAD);
     }
 }

@@ -526,7 +526,7 @@ async fn a_node_without_room_says_so_before_it_reads_the_body() {
     let script = Script::new();
     let intake = script.intake.clone();
     let mut all = Vec::new();
-    while let Ok(held) = intake.begin(0) {
+    while let Ok(held) = intake.begin(None, 0) {
         all.push(held);
     }
     let (head, _) = signed(&Draft::usual()).into_parts();

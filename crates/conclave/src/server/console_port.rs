@@ -14,6 +14,8 @@ use crate::config::Config;
 
 pub(super) const NAME: &str = "the port of the console";
 const CONNECTIONS: usize = 256;
+/// The share of one source address. A browser needs at most six connections.
+const SOURCE_SHARE_PERCENT: u8 = 50;
 
 pub(super) struct ConsolePort {
     console: Arc<Console>,
@@ -46,11 +48,15 @@ impl ConsolePort {
             node: config.node.id.0,
         });
         let (app, browsers) = (console.router(), Arc::new(tls.console.for_browsers()));
+        let limits = ListenerLimits {
+            connections: CONNECTIONS,
+            source_share_percent: SOURCE_SHARE_PERCENT,
+            ..ListenerLimits::client()
+        };
         if is_https {
-            let limits = ListenerLimits { connections: CONNECTIONS, ..ListenerLimits::client() };
             let _until_the_end = net::serve(listener, browsers.clone(), app, limits, CancellationToken::new());
         } else {
-            tokio::spawn(axum::serve(listener, app).into_future());
+            tasks::spawn(net::serve_plaintext(listener, app.into(), limits));
         }
         let certificate = Box::new(move || browsers.certificate().filter(|_| is_https));
         Ok(Some(Self { console, place: ConsolePlace { url, certificate } }))

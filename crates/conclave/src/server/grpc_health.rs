@@ -10,7 +10,9 @@ use axum::extract::Request;
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use futures_util::stream::{self, BoxStream};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
+use net::ConnectionInfo;
+use tasks::{FairPool, Permit, PoolLimits, Source};
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 use tonic_health::pb::health_check_response::ServingStatus;
@@ -26,8 +28,8 @@ const REQUEST_BYTES: usize = 1 << 10;
 const REQUEST_TIME: Duration = Duration::from_secs(5);
 /// Pause between two looks at the node for all that watch its health.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
-/// Streams at once. A client has one for each connection.
-const WATCHES: usize = limits::CLIENT_CONNECTIONS;
+/// Concurrent streams, shared by source address. A client has one for each connection.
+const WATCHES: PoolLimits = PoolLimits { capacity: limits::CLIENT_CONNECTIONS, share_percent: 90, waiters: 0 };
 
 /// The health of all services of a node.
 struct Checked<F> {
@@ -35,7 +37,7 @@ struct Checked<F> {
     is_ready: Arc<F>,
     /// The last status that was seen. It has no sender any more once the node stops.
     seen: watch::Receiver<ServingStatus>,
-    watches: Arc<Semaphore>,
+    watches: FairPool<Option<Source>>,
 }
 
 impl<F: Fn() -> bool + Send + Sync + 'static> Checked<F> {
@@ -43,7 +45,7 @@ impl<F: Fn() -> bool + Send + Sync + 'static> Checked<F> {
         let is_ready = Arc::new(is_ready);
         let (sender, seen) = watch::channel(status(is_ready()));
         tokio::spawn(follow(is_ready.clone(), sender, stopping));
-        Self { is_ready, seen, watches: Arc::new(Semaphore::new(WATCHES)) }
+        Self { is_ready, seen, watches: FairPool::new(WATCHES) }
     }
 }
 
@@ -66,7 +68,7 @@ struct Watched {
     seen: watch::Receiver<ServingStatus>,
     has_told: bool,
     is_known: bool,
-    _place: OwnedSemaphorePermit,
+    _place: Permit<Option<Source>>,
 }
 
 impl Watched {
@@ -103,7 +105,8 @@ impl<F: Fn() -> bool + Send + Sync + 'static> Health for Checked<F> {
         &self,
         request: tonic::Request<HealthCheckRequest>,
     ) -> Result<tonic::Response<Self::WatchStream>, Status> {
-        let place = self.watches.clone().try_acquire_owned();
+        let source = request.extensions().get::<ConnectionInfo>().map(|connection| connection.peer_addr.ip().into());
+        let place = self.watches.try_acquire(source, 1);
         // The protocol has clients go on without the stream after this answer.
         let place = place.map_err(|_| Status::unimplemented("too many clients watch the health of this node"))?;
         let is_known = is_known(&request.get_ref().service);
@@ -157,6 +160,14 @@ mod tests {
         }
         assert_eq!(check("conclave.secrets.v1.Other").await, Err(Code::NotFound));
         assert!(check(&"x".repeat(REQUEST_BYTES)).await.is_err());
+    }
+
+    #[tokio::test]
+    async fn one_source_cannot_take_all_streams() {
+        let health = Checked::new(|| true, CancellationToken::new());
+        let greedy = Some(std::net::IpAddr::from([192, 0, 2, 1]).into());
+        let _flood: Vec<_> = std::iter::from_fn(|| health.watches.try_acquire(greedy, 1).ok()).collect();
+        assert!(health.watch(tonic::Request::new(HealthCheckRequest::default())).await.is_ok());
     }
 
     #[tokio::test(start_paused = true)]

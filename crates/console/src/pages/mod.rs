@@ -87,7 +87,8 @@ async fn visited(settings: &Settings, service: &Service, head: &Parts, body: Bod
     let region =
         served(named.unwrap_or(query.get("region"))).or(service.regions().first()).ok_or(ErrorCode::InternalService)?;
     let visitor = service.visitor(&caller(head, region.clone()), settings.times).await?;
-    let form = if head.method == Method::POST { form(service, body, FORM_BYTES).await? } else { Fields::default() };
+    let form =
+        if head.method == Method::POST { form(service, head, body, FORM_BYTES).await? } else { Fields::default() };
     let mut visit = Visit { settings, service, head, region: region.clone(), visitor, query, form, failure: None };
 
     let page =

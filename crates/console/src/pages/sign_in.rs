@@ -49,7 +49,7 @@ pub(super) async fn answer(
             &Page { query: &query, form: &Fields::default(), failure: None, is_opened_by_hand },
         ));
     }
-    let form = form(service, body, FORM_BYTES).await?;
+    let form = form(service, head, body, FORM_BYTES).await?;
     let typed = |name| form.some(name).unwrap_or_default();
     let trimmed = |name| Plaintext::copy_from(form.get(name).trim().as_bytes());
     let way = match form.get("do") {
