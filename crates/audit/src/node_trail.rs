@@ -20,7 +20,7 @@ use bytes::Bytes;
 use key_service::Barrier;
 use prost::Message;
 use storage::log::LogStore;
-use tokio::sync::Semaphore;
+use tasks::{FairPool, PoolLimits};
 use types::{AccountId, NodeId, Timestamp, TrailChain};
 
 use crate::catalog::{Catalog, Index, Slot};
@@ -51,8 +51,8 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 const KEPT_SHARE: u64 = 4;
 /// Pause between two looks whether the last requests have ended.
 const END_PAUSE: Duration = Duration::from_millis(10);
-/// Searches at once. Each keeps a processor busy until it ends.
-const SEARCHES: usize = 4;
+/// Concurrent searches, shared by account. Each keeps a CPU busy until it ends.
+const SEARCHES: PoolLimits = PoolLimits { capacity: 4, share_percent: 75, waiters: 1_024 };
 /// Time that a search gives to the records before it.
 const FLUSH_TIME: Duration = Duration::from_secs(1);
 /// A new chain begins at the number of seconds since the epoch, times this.
@@ -106,7 +106,8 @@ struct Inner {
     store: RwLock<Option<Arc<Store>>>,
     /// True once the log was lost or could not be opened: it is tried again when there is space for it.
     needs_space: AtomicBool,
-    searches: Arc<Semaphore>,
+    /// Searches of the whole cluster's trail have the key `None`.
+    searches: FairPool<Option<AccountId>>,
     /// First records of the damaged runs that the log names.
     passed: Mutex<BTreeSet<u64>>,
     /// Records for peers, as they were packed lately.
@@ -324,6 +325,11 @@ impl NodeTrail {
         self.inner.store().and_then(|store| store.log.state().last).map_or(0, |last| last.index + 1)
     }
 
+    #[cfg(test)]
+    pub(crate) fn search_slots(&self) -> &FairPool<Option<AccountId>> {
+        &self.inner.searches
+    }
+
     /// Tells whether the log has beginnings of requests.
     #[cfg(test)]
     pub(crate) fn logs_beginnings(&self) -> bool {
@@ -392,7 +398,8 @@ impl Trail for NodeTrail {
         Box::pin(async move {
             // So that a client finds its own requests. The trail can be searched without its newest records, too.
             let _newest = tokio::time::timeout(FLUSH_TIME, inner.committer.flush().durable()).await;
-            let turn = Arc::clone(&inner.searches).acquire_owned().await;
+            let turn = inner.searches.acquire(search.account).await;
+            let turn = turn.map_err(|_| Unavailable("too many searches are waiting".to_owned()))?;
             let find = move || {
                 // A search goes on when its caller has left, and has its turn until then.
                 let _turn = turn;
@@ -431,7 +438,7 @@ impl Inner {
             committer,
             store: RwLock::default(),
             needs_space: AtomicBool::new(false),
-            searches: Arc::new(Semaphore::new(SEARCHES)),
+            searches: FairPool::new(SEARCHES),
             passed: Mutex::default(),
             parcels: RecentParcels::default(),
             witness: Witness::default(),

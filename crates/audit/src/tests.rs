@@ -105,6 +105,16 @@ async fn until<T>(what: &str, mut look: impl AsyncFnMut() -> Option<T>) -> T {
 }
 
 #[tokio::test]
+async fn searches_of_one_account_do_not_block_another() {
+    let home = Home::new();
+    let trail = home.open();
+    let greedy = types::AccountId::from_number(7);
+    let _slots: Vec<_> = std::iter::from_fn(|| trail.search_slots().try_acquire(greedy, 1).ok()).collect();
+    let search = Search { account: Some(crate::examples::account()), ..all() };
+    tokio::time::timeout(PATIENCE, trail.find(&search)).await.unwrap().unwrap();
+}
+
+#[tokio::test]
 async fn durable_records_are_there_after_a_start_and_the_chain_goes_on() {
     let home = Home::new();
     let mut expected = Vec::new();

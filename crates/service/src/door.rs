@@ -12,13 +12,13 @@ use api::Operation;
 use consensus::{Clock, Proposal, ProposeError, Published};
 use key_service::Barrier;
 use state::{Access, Command, Outcome, Refusal, Secret, State, VersionEntry};
-use tokio::sync::Semaphore;
+use tasks::{FairPool, PoolLimits};
 use types::{ApiError, ErrorCode, Namespace, Principal, ProposalId, Region, Timestamp, limits};
 
 use crate::authenticate::{Authenticator, Proved};
 use crate::authorize::{Action, authorize_any, rests_on_tags};
 use crate::caller::{Answer, Caller, Credential};
-use crate::console::{ConsolePlace, Hashing, Load};
+use crate::console::{ConsolePlace, Hashing, Load, Searches};
 use crate::key_uses::KeyUses;
 use crate::monitoring::Monitor;
 use crate::reach::Reach;
@@ -45,6 +45,8 @@ const SEALED: &str = "The node is sealed.";
 const NOT_ON_A_REPLICA: &str =
     "Operation not permitted on a replica secret. Call must be made in primary secret's region.";
 const KEEPS_CHANGING: &str = "What the request is about keeps changing. Nothing was changed.";
+/// Concurrent searches of backups: one for each principal, since a search reads as fast as it can.
+const BACKUP_SEARCHES: PoolLimits = PoolLimits { capacity: 2, share_percent: 50, waiters: 0 };
 
 /// All that stands between a front and the state.
 pub(crate) struct Door<R> {
@@ -74,8 +76,9 @@ pub(crate) struct Door<R> {
     pub(crate) console: OnceLock<ConsolePlace>,
     pub(crate) hashing: Hashing,
     pub(crate) load: Load,
-    /// The turn to search a backup: a search reads as fast as it can.
-    pub(crate) backup_searches: Arc<Semaphore>,
+    pub(crate) searches: Searches,
+    /// Keyed by principal, because only one account may read backups.
+    pub(crate) backup_searches: FairPool<Option<String>>,
     /// Absent where nothing can be sealed, as in tests.
     pub(crate) custody: Option<Arc<dyn KeyCustody>>,
 }
@@ -100,6 +103,7 @@ pub(crate) struct View<'a> {
     pub(crate) functions: &'a dyn RotationFunctions,
     pub(crate) regions: &'a [Region],
     pub(crate) date_orders: &'a DateOrders,
+    pub(crate) searches: &'a Searches,
     /// The audit trail, for searches and events.
     pub(crate) recording: &'a Recording,
     pub(crate) monitor: Option<&'a Monitor>,
@@ -228,7 +232,8 @@ impl<R: Replicated> Door<R> {
             console: OnceLock::new(),
             hashing: Hashing::default(),
             load: Load::default(),
-            backup_searches: Arc::new(Semaphore::new(1)),
+            searches: Searches::default(),
+            backup_searches: FairPool::new(BACKUP_SEARCHES),
             custody: None,
         }
     }
@@ -332,7 +337,8 @@ impl<R: Replicated> Door<R> {
         record.end(result).await
     }
 
-    async fn read_recorded(
+    /// Runs a read under a record that the caller opens and ends.
+    pub(crate) async fn read_recorded(
         &self,
         caller: &Caller,
         reading: &mut dyn Reading,
@@ -392,7 +398,22 @@ impl<R: Replicated> Door<R> {
         record.end(result).await
     }
 
-    async fn write_recorded(
+    /// Runs a writing use case as the last part of a request whose record is already open.
+    pub(crate) async fn write_within<U: Write>(
+        &self,
+        caller: &Caller,
+        input: U::Input,
+        record: &mut OpenRecord<'_>,
+    ) -> Result<Answer<U::Output>, ApiError> {
+        let mut asked = Asked::<U>::new(input);
+        let answer = self.write_recorded(caller, &mut asked, record).await?;
+        let answer = asked.answered(answer)?;
+        record.answered(&answer.output, answer.applied_index);
+        Ok(answer)
+    }
+
+    /// Runs a write under a record that the caller opens and ends.
+    pub(crate) async fn write_recorded(
         &self,
         caller: &Caller,
         writing: &mut dyn Writing,
@@ -639,6 +660,7 @@ impl<R: Replicated> Door<R> {
             functions: self.functions.as_ref(),
             regions: &self.regions,
             date_orders: &self.date_orders,
+            searches: &self.searches,
             recording: &self.recording,
             monitor: self.monitor.get(),
             console: self.console.get(),

@@ -229,6 +229,10 @@ pub(crate) struct OpenRecord<'a> {
     pub(crate) token_parameters: Vec<(String, Value)>,
     pub(crate) decision: Option<Decision>,
     pub(crate) subject: Option<String>,
+    /// Objects of the request in addition to that of its decision.
+    pub(crate) resources: Vec<Resource>,
+    /// Facts about the request that are not parameters of an operation.
+    pub(crate) details: Vec<(String, Value)>,
     /// The budget of the request.
     pub(crate) work: Arc<Work>,
     parameters: Parameters,
@@ -258,6 +262,8 @@ impl<'a> OpenRecord<'a> {
             token_parameters: Vec::new(),
             decision: None,
             subject: None,
+            resources: Vec::new(),
+            details: Vec::new(),
             work: Work::until(deadline(caller)),
             parameters: Parameters::default(),
             answered: Answered::default(),
@@ -475,7 +481,8 @@ impl<'a> OpenRecord<'a> {
         self.parameters.show(&mut record, failure.is_some());
         record.parameters.append(&mut self.token_parameters);
         (record.failure, record.response) = (failure, members);
-        record.resources = resource.into_iter().collect();
+        record.resources = resource.into_iter().chain(self.resources.drain(..)).collect();
+        record.details.append(&mut self.details);
         record.decision = decision.map(decided);
         (record.version_id, record.applied_index) = (version_id, self.applied_index);
         record.details.extend(self.subject.take().map(|subject| ("subject".to_owned(), Value::Text(subject))));

@@ -110,7 +110,7 @@ impl Service {
         record: &mut OpenRecord<'_>,
     ) -> Result<(Recovery, String, Timestamp), ApiError> {
         let search = self.admit(caller, &mut input, record).await?;
-        let found = tokio::time::timeout(SEARCH_TIME, Box::pin(self.search(&search))).await;
+        let found = tokio::time::timeout(SEARCH_TIME, Box::pin(self.search(&search, record.principal.as_ref()))).await;
         let (backup, seen) = found.map_err(|_| refused("The place of the backups is too slow.".to_owned()))??;
 
         // The search may have taken the time of the request, and rights may have ended meanwhile.
@@ -143,9 +143,9 @@ impl Service {
     }
 
     /// Finds the secret in the last backup before the time.
-    async fn search(&self, search: &Search) -> Result<(BackupName, Seen), ApiError> {
+    async fn search(&self, search: &Search, principal: Option<&types::Principal>) -> Result<(BackupName, Seen), ApiError> {
         let failed = |error: PlaceError| refused(format!("The backup cannot be read: {}.", error.with_causes()));
-        let turn = self.door.backup_searches.clone().try_acquire_owned();
+        let turn = self.door.backup_searches.try_acquire(principal.map(crate::watch::share), 1);
         let turn = turn.map_err(|_| ApiError::new(ErrorCode::ServiceUnavailable, BUSY))?;
         let place = place::of(&self.door, &search.terms).await.map_err(refused)?;
         let listed = place.list_of(self.replica().cluster()).await.map_err(failed)?.into_iter();

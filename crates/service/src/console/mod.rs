@@ -14,7 +14,7 @@ pub(crate) use history::{DescribeSecretHistory, PreviewSchedule};
 pub use load::LoadSample;
 pub(crate) use load::{DescribeNodeLoad, Load};
 pub(crate) use passwords::{DeleteLoginProfile, GetLoginProfile, Hashing};
-pub(crate) use search::SearchSecrets;
+pub(crate) use search::{SearchSecrets, Searches};
 pub(crate) use sign_in::CreateConsoleLink;
 pub use sign_in::{ConsolePlace, SessionTimes, SignIn, Visitor};
 

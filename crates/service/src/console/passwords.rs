@@ -1,15 +1,15 @@
 //! Passwords of users: IAM's login profiles.
 //!
-//! A hash takes long, and a plan must not. So a request is proved, its password is replaced by the hash, and then it
-//! passes the door like any other write.
+//! A hash takes long, and a plan must not. So a request is authorized, its password is replaced by the hash, and then it
+//! runs like any other write, which authorizes it again.
 
 use std::sync::Arc;
 
-use api::{RequestInput, answers};
+use api::answers;
 use key_service::password;
 use state::{Applied, Command, LoginProfile, NotePassword, Password, PutLoginProfile, User};
-use tokio::sync::Semaphore;
-use types::{ApiError, ErrorCode, Plaintext, Principal, Timestamp, UserName, limits};
+use tasks::{FairPool, PoolLimits, Source};
+use types::{AccountId, ApiError, ErrorCode, Plaintext, Principal, Timestamp, UserName, limits};
 
 use crate::api::login_profiles::{
     ChangePasswordInput, CreateLoginProfileInput, DeleteLoginProfileInput, GetLoginProfileInput,
@@ -24,9 +24,9 @@ use crate::record::{OpenRecord, Shown};
 use crate::replicated::Replicated;
 use crate::shape::identity::{IdentityRequest, PasswordAsked, on_login_profile};
 
-/// Hashes that a node computes at once, with 64 MiB each, and those that may wait.
-const AT_ONCE: usize = 2;
-const WAITING: usize = 32;
+/// Hashes that a node computes at once, with 64 MiB each, and those that may wait. A hash is short, so one client may
+/// use both slots: waiters are served round-robin, and the busiest client loses its place in a full queue.
+const HASHES: PoolLimits = PoolLimits { capacity: 2, share_percent: 100, waiters: 32 };
 const WRONG_OLD: &str = "The old password was incorrect, or too many wrong ones were tried.";
 
 type Asked = IdentityRequest<PasswordAsked>;
@@ -127,35 +127,49 @@ impl Read for GetLoginProfile {
     }
 }
 
-/// The turns to compute a hash.
-pub(crate) struct Hashing {
-    running: Arc<Semaphore>,
-    places: Semaphore,
+/// The slots for computing password hashes.
+pub(crate) struct Hashing(FairPool<Client>);
+
+/// The owner of a share of [`Hashing`].
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+enum Client {
+    Account(AccountId),
+    /// A client that is signing in. The account that it names proves nothing.
+    Unauthenticated(Option<Source>),
+}
+
+impl Client {
+    fn of(view: &View<'_>) -> Self {
+        view.principal.account().map_or(Self::Unauthenticated(view.caller.peer.map(Source::from)), Self::Account)
+    }
 }
 
 impl Default for Hashing {
     fn default() -> Self {
-        Self { running: Arc::new(Semaphore::new(AT_ONCE)), places: Semaphore::new(AT_ONCE + WAITING) }
+        Self(FairPool::new(HASHES))
     }
 }
 
 impl Hashing {
-    async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Result<T, ApiError> {
+    async fn run<T: Send + 'static>(
+        &self,
+        client: Client,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, ApiError> {
         let busy =
             |_| ApiError::new(ErrorCode::Throttling, "The node checks too many passwords. Try again in a moment.");
-        let _place = self.places.try_acquire().map_err(busy)?;
-        let turn = self.running.clone().acquire_owned().await.map_err(|_| ErrorCode::InternalService)?;
-        // The turn lasts as long as the work, also if the caller has gone.
-        let done = tasks::blocking(move || (work(), turn).0).await;
+        let slot = self.0.acquire(client).await.map_err(busy)?;
+        // The slot is held as long as the work runs, even if the caller has disconnected.
+        let done = tasks::blocking(move || (work(), slot).0).await;
         done.map_err(|_| ErrorCode::InternalService.into())
     }
 
     /// The hash of a new password; empty if the password breaks the rules.
-    async fn hash(&self, typed: Plaintext) -> Result<Plaintext, ApiError> {
+    async fn hash(&self, client: Client, typed: Plaintext) -> Result<Plaintext, ApiError> {
         if must_fit(&typed).is_err() {
             return Ok(unfit());
         }
-        let hash = self.run(move || password::hash(typed.expose_secret())).await?;
+        let hash = self.run(client, move || password::hash(typed.expose_secret())).await?;
         hash.map(Plaintext::new).ok_or_else(|| ErrorCode::InternalService.into())
     }
 }
@@ -164,32 +178,59 @@ impl<R: Replicated> Door<R> {
     pub(crate) async fn create_login_profile(
         &self,
         caller: &Caller,
-        mut input: CreateLoginProfileInput,
+        input: CreateLoginProfileInput,
     ) -> Result<Answer<Described>, ApiError> {
-        input.password = self.hashed::<CreateLoginProfileInput>(caller, input.password.take()).await?;
-        self.write::<CreateLoginProfile>(&caller.arriving_now(), input).await
+        let user_name = input.user_name.clone();
+        self.write_hashed::<CreateLoginProfile>(caller, input, user_name, |input| &mut input.password).await
     }
 
     pub(crate) async fn update_login_profile(
         &self,
         caller: &Caller,
-        mut input: UpdateLoginProfileInput,
+        input: UpdateLoginProfileInput,
     ) -> Result<Answer<()>, ApiError> {
-        input.password = self.hashed::<UpdateLoginProfileInput>(caller, input.password.take()).await?;
-        self.write::<UpdateLoginProfile>(&caller.arriving_now(), input).await
+        let user_name = Some(input.user_name.clone().unwrap_or_default());
+        self.write_hashed::<UpdateLoginProfile>(caller, input, user_name, |input| &mut input.password).await
     }
 
-    async fn hashed<I: RequestInput>(
+    /// Runs a write after replacing the password in its input by the hash.
+    async fn write_hashed<U: Write>(
         &self,
         caller: &Caller,
-        typed: Option<Plaintext>,
-    ) -> Result<Option<Plaintext>, ApiError> {
-        let (operation, Some(typed)) = (&api::OPERATIONS[I::OPERATION], typed) else { return Ok(None) };
-        self.prove(Some(operation), caller).await?;
-        match self.hashing.hash(typed).await {
-            Ok(hash) => Ok(Some(hash)),
-            Err(error) => self.refuse(operation, caller, error).await,
-        }
+        mut input: U::Input,
+        user_name: Option<String>,
+        password: fn(&mut U::Input) -> &mut Option<Plaintext>,
+    ) -> Result<Answer<U::Output>, ApiError> {
+        let mut record = self.open_record(U::ACTION, caller);
+        input.show(&mut record);
+        let write = async {
+            if let Some(typed) = password(&mut input).take() {
+                let hash = self.hash_if_authorized(caller, U::ACTION, user_name, typed, &mut record).await?;
+                *password(&mut input) = Some(hash);
+            }
+            self.write_within::<U>(&caller.arriving_now(), input, &mut record).await
+        };
+        let result = Box::pin(write).await;
+        record.end(result).await
+    }
+
+    /// Hashes a password only for a caller who may set it.
+    async fn hash_if_authorized(
+        &self,
+        caller: &Caller,
+        action: Action,
+        user_name: Option<String>,
+        typed: Plaintext,
+        record: &mut OpenRecord<'_>,
+    ) -> Result<Plaintext, ApiError> {
+        let client = {
+            let _turn = self.enter(caller)?;
+            let view = self.view_past_barrier(caller, record).await?;
+            self.throttle.charge(&view.principal, caller.arrived)?;
+            authorize(&view, action, &asked(user_name, None, None)?, &mut record.decision)?;
+            Client::of(&view)
+        };
+        self.hashing.hash(client, typed).await
     }
 
     /// Changes the password of the calling user.
@@ -232,7 +273,10 @@ impl<R: Replicated> Door<R> {
         typed: Plaintext,
     ) -> Result<bool, ApiError> {
         let hash = known.map(|known| known.password.hash.clone());
-        let is_right = self.hashing.run(move || password::verify(typed.expose_secret(), hash.as_deref())).await?;
+        let is_right = self
+            .hashing
+            .run(Client::of(view), move || password::verify(typed.expose_secret(), hash.as_deref()))
+            .await?;
         let (user, decided_on) = (known.map(|known| known.user), known.map_or(0, |known| known.changed_at));
         let itself = view.as_if_by(Principal::System, &view.namespace);
         let (outcome, _) =
@@ -248,7 +292,9 @@ impl<R: Replicated> Door<R> {
         known: &LoginProfile,
         typed: Plaintext,
     ) -> Result<u64, ApiError> {
-        let hash = Some(self.hashing.hash(typed).await?).filter(|hash| !hash.is_empty()).ok_or_else(violation)?;
+        let hash = Some(self.hashing.hash(Client::of(view), typed).await?)
+            .filter(|hash| !hash.is_empty())
+            .ok_or_else(violation)?;
         let password = Password { hash: hash.expose_secret().into(), must_change: false };
         match self.propose(view, put(user, known.changed_at, Some(password))).await? {
             (Ok(_), index) => Ok(index),
@@ -275,5 +321,13 @@ answers! {
         "UserName": profile.user,
         "CreateDate": profile.created,
         "PasswordResetRequired": profile.must_change,
+    }
+}
+
+#[cfg(test)]
+impl Hashing {
+    /// Takes every slot for a client at `address`.
+    pub(crate) fn occupy(&self, address: std::net::IpAddr) -> impl Sized + use<> {
+        self.0.try_acquire(Client::Unauthenticated(Some(address.into())), HASHES.capacity).unwrap()
     }
 }

@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use api::answers;
 use state::{NamespaceIndex, RotationResult, Secret, State};
-use tokio::sync::Semaphore;
-use types::{ApiError, ErrorCode, Namespace, Region, SecretName, Timestamp};
+use tasks::{FairPool, PoolLimits};
+use types::{AccountId, ApiError, ErrorCode, Namespace, Region, SecretName, Steps, Timestamp};
 
 use crate::api::console::SearchSecretsInput;
 use crate::authorize::Authorized;
@@ -19,6 +19,7 @@ use crate::declare::use_case;
 use crate::door::{Read, View};
 use crate::secrets::{describe_rotation, key_of, name_bounds};
 use crate::shape::Constraints;
+use crate::work::too_much;
 
 const WORDS: usize = 8;
 const FOLDERS: usize = 50;
@@ -26,8 +27,21 @@ const STATES: [&str; 5] = ["rotating", "late", "failed", "not-rotating", "delete
 const ORDERS: [(&str, Order); 4] =
     [("name", Order::Name), ("created", Order::Created), ("changed", Order::Changed), ("read", Order::Read)];
 
-/// The turn to look at all secrets of a region, so that searches take one processor at most.
-static TURN: Semaphore = Semaphore::const_new(1);
+/// Concurrent scans of a region. Each keeps a CPU busy, and one account runs one at a time.
+const SCANS: PoolLimits = PoolLimits { capacity: 2, share_percent: 50, waiters: 256 };
+/// Steps for visiting a secret, without matching words.
+const STEPS_PER_SECRET: u64 = 256;
+/// Steps for comparing a tag with the wanted one.
+const STEPS_PER_TAG: u64 = 16;
+
+/// The slots for scans, shared by account.
+pub(crate) struct Searches(pub(crate) FairPool<AccountId>);
+
+impl Default for Searches {
+    fn default() -> Self {
+        Self(FairPool::new(SCANS))
+    }
+}
 
 use_case! {
     /// Finds and counts secrets.
@@ -95,12 +109,15 @@ impl Read for SearchSecrets {
         let (search, state, home, now) =
             (Search::clone(&search), view.state().clone(), view.namespace.clone(), view.now);
         if search.is_plain() {
-            return Ok(search.find(&state, &home, now));
+            return search.find(&state, &home, now, &view.work.steps);
         }
-        let turn = tokio::time::timeout_at(view.deadline.into(), TURN.acquire()).await;
-        let turn = turn.map_err(|_| ApiError::new(ErrorCode::Throttling, "The node is busy with other searches."))?;
-        let found = tasks::blocking(move || (search.find(&state, &home, now), turn).0).await;
-        found.map_err(|_| ErrorCode::InternalService.into())
+        let slot = tokio::time::timeout_at(view.deadline.into(), view.searches.0.acquire(home.account)).await;
+        let Ok(Ok(slot)) = slot else {
+            return Err(ApiError::new(ErrorCode::Throttling, "The node is busy with other searches."));
+        };
+        let work = view.work.clone();
+        let found = tasks::blocking(move || (search.find(&state, &home, now, &work.steps), slot).0).await;
+        found.map_err(|_| ErrorCode::InternalService)?
     }
 }
 
@@ -117,8 +134,8 @@ impl Search {
             && *order == Order::Name
     }
 
-    fn find(&self, state: &State, home: &Namespace, now: Timestamp) -> Found {
-        let Some(index) = state.namespace(home) else { return Found::default() };
+    fn find(&self, state: &State, home: &Namespace, now: Timestamp, steps: &Steps) -> Result<Found, ApiError> {
+        let Some(index) = state.namespace(home) else { return Ok(Found::default()) };
         let (mut first, mut total) = (BTreeMap::<(u64, &SecretName), &Arc<Secret>>::new(), 0);
         let after = self.after.as_ref().map(|(rank, name)| (*rank, name));
         if self.is_plain() {
@@ -129,8 +146,15 @@ impl Search {
                 (next.take(self.size + 1).map(|secret| ((0, &secret.name), secret)).collect(), index.by_name.len());
         } else {
             // In the order of creation, the secrets follow each other in the state.
-            let all = index.by_creation.iter().filter_map(|uid| state.secret(*uid));
-            for secret in all.filter(|secret| self.wants(secret, state, now)) {
+            for secret in index.by_creation.iter().filter_map(|uid| state.secret(*uid)) {
+                steps.take(STEPS_PER_SECRET);
+                let is_wanted = self.wants(secret, state, now, steps);
+                if steps.are_spent() {
+                    return Err(too_much());
+                }
+                if !is_wanted {
+                    continue;
+                }
                 total += 1;
                 let (place, is_full) = ((self.rank(secret), &secret.name), first.len() > self.size);
                 if after.is_none_or(|after| place > after)
@@ -144,12 +168,12 @@ impl Search {
             }
         }
         let last = first.keys().nth(self.size - 1).filter(|_| first.len() > self.size);
-        Found {
+        Ok(Found {
             next_token: last.map(|(rank, name)| format!("{rank}:{name}")),
             secrets: first.values().take(self.size).map(|secret| Row::of(secret, state, now)).collect(),
             total,
             folders: folders(index, &self.prefix),
-        }
+        })
     }
 
     fn rank(&self, secret: &Secret) -> u64 {
@@ -162,7 +186,8 @@ impl Search {
         u64::MAX - date.as_millis()
     }
 
-    fn wants(&self, secret: &Secret, state: &State, now: Timestamp) -> bool {
+    fn wants(&self, secret: &Secret, state: &State, now: Timestamp, steps: &Steps) -> bool {
+        let has = |text: &str, word: &str| has(text, word, steps);
         let tags = || secret.tags.iter().flatten();
         let has_word = |word: &String| {
             has(secret.name.as_str(), word)
@@ -172,6 +197,7 @@ impl Search {
         // A key may have an equals sign too.
         let has_tag = |wanted: &String| {
             tags().any(|tag| {
+                steps.take(STEPS_PER_TAG);
                 wanted
                     .strip_prefix(&*tag.key)
                     .is_some_and(|rest| rest.is_empty() || rest.strip_prefix('=') == Some(&tag.value))
@@ -194,9 +220,16 @@ impl Search {
     }
 }
 
-/// Returns whether a text has a word, in any case of ASCII letters.
-fn has(text: &str, word: &str) -> bool {
-    text.as_bytes().windows(word.len()).any(|part| part.eq_ignore_ascii_case(word.as_bytes()))
+/// Returns whether a text has a word, in any case of ASCII letters. Each comparison of two bytes is a step.
+fn has(text: &str, word: &str, steps: &Steps) -> bool {
+    let mut comparisons = 1;
+    let is_found = text.as_bytes().windows(word.len()).any(|part| {
+        let same = part.iter().zip(word.as_bytes()).take_while(|(one, other)| one.eq_ignore_ascii_case(other)).count();
+        comparisons += same + 1;
+        same == word.len()
+    });
+    steps.take(comparisons as u64);
+    is_found
 }
 
 fn rotation_state(secret: &Secret, state: &State, now: Timestamp) -> &'static str {

@@ -258,7 +258,7 @@ async fn each_value_has_a_record_and_goes_with_the_right_to_read_it() {
     assert!(people.world.describe("a").await.unwrap().last_accessed_date.is_some());
     people.allow_all(DESCRIBE);
     assert_eq!(value(watch.next().await.unwrap()), None);
-    assert_eq!(reads(&people), 2);
+    assert_eq!(reads(&people), 3, "the denial has a record too");
 }
 
 /// The next word on whether the current value may be read, which comes with the value if that was asked for.
@@ -365,4 +365,64 @@ async fn a_watch_is_for_something_and_within_its_bounds() {
     let elsewhere = arn.as_str().replace("us-east-1", "eu-central-1");
     let mut watch = watch(&world, root(), named(&[arn.as_str(), &elsewhere])).await;
     assert_eq!(synced(&mut watch).await.0, ["a", "synced"]);
+}
+
+/// Opens a watch on a node that writes to the world's audit trail.
+async fn audited_watch(world: &World, input: WatchSecretsInput) -> Watched {
+    let mut door = node(world);
+    Arc::get_mut(&mut door).unwrap().recording.trail = world.trail.clone();
+    Watch::begin(door, ann(), input).await.unwrap()
+}
+
+#[tokio::test(start_paused = true)]
+async fn audit_record_names_the_watched_secrets() {
+    let people = People::new();
+    people.allow_all(LIST);
+    let arn = people.world.create("real", Some("value")).await.unwrap().arn;
+    let mut secret_ids: Vec<_> = (0..500).map(|number| format!("{number:a<200}")).collect();
+    secret_ids.push("real".to_owned());
+    let input = WatchSecretsInput { secret_ids, name_prefixes: vec!["prod/".to_owned()], ..Default::default() };
+    audited_watch(&people.world, input).await;
+    let records = people.world.trail.records();
+    let record = &records.iter().find(|found| found.record.action == "secretsmanager:ListSecrets").unwrap().record;
+    assert_eq!((record.resources[0].arn.as_str(), record.resources[0].name.as_deref()), (arn.as_str(), Some("real")));
+    let details = format!("{:?}", record.details);
+    let omitted = format!(r#""omittedResources", Whole({})"#, 501 - record.resources.len());
+    assert!(details.contains("prod/") && details.contains(&omitted), "{details}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn withheld_value_leaves_an_access_denied_record() {
+    for (statement, action) in [(DESCRIBE, "secretsmanager:GetSecretValue"), (LIST, "secretsmanager:DescribeSecret")] {
+        let people = People::new();
+        people.allow_all(statement);
+        let arn = people.world.create("a", Some("value")).await.unwrap().arn;
+        let input = WatchSecretsInput { include_values: true, ..named(&["a"]) };
+        synced(&mut audited_watch(&people.world, input).await).await;
+        let records = people.world.trail.records();
+        let denials = records.iter().filter_map(|found| {
+            let record = &found.record;
+            Some((record.failure.as_ref()?.code.as_str(), record.action.as_str(), record.resources[0].arn.as_str()))
+        });
+        assert_eq!(denials.collect::<Vec<_>>(), [("AccessDenied", action, arn.as_str())]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn names_of_watches_are_charged() {
+    let people = People::new();
+    let door = node(&people.world);
+    let input = WatchSecretsInput { secret_ids: vec!["n".repeat(512); 1_000], ..Default::default() };
+    let mut watches = Vec::new();
+    let error = loop {
+        assert!(watches.len() < 64, "a principal without permissions holds too much memory");
+        match Watch::begin(door.clone(), ann(), input.clone()).await {
+            Ok(watch) => watches.push(watch),
+            Err(error) => break error,
+        }
+    };
+    assert_eq!(error.code, ErrorCode::Throttling);
+    assert!(Watch::begin(door.clone(), root(), input.clone()).await.is_ok());
+    watches.pop();
+    assert!(Watch::begin(door, ann(), input).await.is_ok());
 }

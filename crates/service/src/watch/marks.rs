@@ -15,10 +15,13 @@ use state::{Secret, SecretUid, State};
 use tokio::sync::Notify;
 use types::{ApiError, ErrorCode, Namespace, Principal, SecretName, limits};
 
-const TOO_MANY: &str = "The node has as many watches as it can. Try another node.";
+use super::capacity::{Capacity, MarkBytes, Reservation};
+
 const TOO_MANY_OF_ONE: &str = "The caller has as many watches on this node as one principal may have.";
-const TOO_MANY_SECRETS: &str = "The watches of this node are for as many secrets as it can remember. Try another \
-                                node, or watch fewer secrets.";
+/// Marks are charged in batches of this many. A watch's fixed cost covers the first batch.
+const MARKS_PER_CHARGE: usize = 64;
+/// Bytes of one mark in its set.
+const MARK_BYTES: usize = 16;
 
 /// Secrets that a watcher wants to hear of.
 #[derive(Debug)]
@@ -42,8 +45,7 @@ struct Inner {
     topics: HashMap<Namespace, Topics>,
     /// Number of watches by principal.
     shares: HashMap<String, usize>,
-    /// Number of secrets that all watchers remember.
-    remembered: usize,
+    capacity: Capacity,
     /// Number of read barriers that the followed state has passed.
     barriers: u64,
     /// Log index of a barrier that this node has passed, and the followed state not yet.
@@ -52,6 +54,7 @@ struct Inner {
 
 struct Watcher {
     marks: Marks,
+    mark_bytes: MarkBytes,
     /// [`Inner::barriers`] when it last looked.
     barriers: u64,
     wake: Arc<Notify>,
@@ -89,7 +92,7 @@ pub(super) struct Place {
     number: u64,
     topics: Vec<(Namespace, Topic)>,
     share: String,
-    remembered: usize,
+    pub(super) reservation: Reservation,
     wake: Arc<Notify>,
 }
 
@@ -102,7 +105,7 @@ impl Default for Watchers {
             watchers: BTreeMap::new(),
             topics: HashMap::new(),
             shares: HashMap::new(),
-            remembered: 0,
+            capacity: Capacity::default(),
             barriers: 0,
             awaited: None,
         }))
@@ -111,24 +114,24 @@ impl Default for Watchers {
 
 impl Watchers {
     /// Adds a watcher, which has everything to look at. `state` is the node's own. The answer says too whether the
-    /// caller has to have the state followed from now on.
+    /// caller has to have the state followed from now on. `bytes` is the memory that the watch holds for its request.
     ///
     /// # Errors
-    /// Throttling for a principal with too many watches, ServiceUnavailable for a node with too many.
+    /// Throttling for a principal with too many watches or too large ones, ServiceUnavailable for an account with too
+    /// many.
     pub(super) fn join(
         self: &Arc<Self>,
         state: Arc<Published>,
         principal: &Principal,
         topics: Vec<(Namespace, Topic)>,
+        bytes: usize,
     ) -> Result<(Place, bool), ApiError> {
         let share = share(principal);
         let mut inner = self.lock();
-        if inner.watchers.len() >= limits::WATCHES {
-            return Err(ApiError::new(ErrorCode::ServiceUnavailable, TOO_MANY));
-        }
         if inner.shares.get(&share).is_some_and(|watches| *watches >= limits::WATCHES_PER_PRINCIPAL) {
             return Err(ApiError::new(ErrorCode::Throttling, TOO_MANY_OF_ONE));
         }
+        let (reservation, mark_bytes) = inner.capacity.reserve(principal, bytes)?;
         let is_first = !std::mem::replace(&mut inner.is_followed, true);
         if is_first {
             inner.followed = state;
@@ -137,12 +140,12 @@ impl Watchers {
         inner.last_number += 1;
         let (number, barriers, wake) = (inner.last_number, inner.barriers, Arc::new(Notify::new()));
         let marks = Marks { all: true, ..Marks::default() };
-        inner.watchers.insert(number, Watcher { marks, barriers, wake: wake.clone() });
+        inner.watchers.insert(number, Watcher { marks, mark_bytes, barriers, wake: wake.clone() });
         for (namespace, topic) in &topics {
             inner.topics.entry(namespace.clone()).or_default().add(topic, number);
         }
         drop(inner);
-        Ok((Place { watchers: self.clone(), number, topics, share, remembered: 0, wake }, is_first))
+        Ok((Place { watchers: self.clone(), number, topics, share, reservation, wake }, is_first))
     }
 
     /// The state that marks lead to.
@@ -193,22 +196,14 @@ impl Inner {
     fn mark(&mut self, secret: &Secret) {
         let Some(topics) = self.topics.get(&secret.namespace) else { return };
         for number in topics.watchers_of(&secret.name) {
-            let Some(Watcher { marks, wake, .. }) = self.watchers.get_mut(number) else { continue };
-            if !marks.all {
-                marks.secrets.insert(secret.uid);
+            if let Some(watcher) = self.watchers.get_mut(number) {
+                watcher.mark(secret.uid);
             }
-            if marks.secrets.len() > limits::MARKED_SECRETS {
-                *marks = Marks { all: true, ..Marks::default() };
-            }
-            wake.notify_one();
         }
     }
 
     fn mark_all(&mut self) {
-        for Watcher { marks, wake, .. } in self.watchers.values_mut() {
-            *marks = Marks { all: true, ..Marks::default() };
-            wake.notify_one();
-        }
+        self.watchers.values_mut().for_each(Watcher::mark_all);
     }
 
     fn confirm(&mut self) {
@@ -216,6 +211,32 @@ impl Inner {
             self.barriers += 1;
             self.watchers.values().for_each(|watcher| watcher.wake.notify_one());
         }
+    }
+}
+
+impl Watcher {
+    /// Marks a secret. If there is no memory for the mark, marks everything, which needs none.
+    fn mark(&mut self, uid: SecretUid) {
+        if !self.marks.all && self.marks.secrets.insert(uid) {
+            let count = self.marks.secrets.len();
+            let is_charged =
+                !count.is_multiple_of(MARKS_PER_CHARGE) || self.mark_bytes.grow(MARKS_PER_CHARGE * MARK_BYTES).is_ok();
+            if count > limits::MARKED_SECRETS || !is_charged {
+                return self.mark_all();
+            }
+        }
+        self.wake.notify_one();
+    }
+
+    fn mark_all(&mut self) {
+        self.take_marks();
+        self.marks.all = true;
+        self.wake.notify_one();
+    }
+
+    fn take_marks(&mut self) -> Marks {
+        self.mark_bytes.shrink(usize::MAX);
+        std::mem::take(&mut self.marks)
     }
 }
 
@@ -281,7 +302,7 @@ impl Place {
             return Taken { state, marks: Marks::default(), is_confirmed: false };
         };
         let is_confirmed = std::mem::replace(&mut watcher.barriers, barriers) != barriers;
-        Taken { state, marks: std::mem::take(&mut watcher.marks), is_confirmed }
+        Taken { state, marks: watcher.take_marks(), is_confirmed }
     }
 
     /// The state that marks lead to.
@@ -293,27 +314,12 @@ impl Place {
     pub(super) async fn woken(&self) {
         self.wake.notified().await;
     }
-
-    /// Takes room for the number of secrets that the watcher remembers now.
-    ///
-    /// # Errors
-    /// ServiceUnavailable when there is none.
-    pub(super) fn remember(&mut self, secrets: usize) -> Result<(), ApiError> {
-        let mut inner = self.watchers.lock();
-        let all = inner.remembered - self.remembered + secrets;
-        if secrets > self.remembered && all > limits::WATCHED_SECRETS {
-            return Err(ApiError::new(ErrorCode::ServiceUnavailable, TOO_MANY_SECRETS));
-        }
-        (inner.remembered, self.remembered) = (all, secrets);
-        Ok(())
-    }
 }
 
 impl Drop for Place {
     fn drop(&mut self) {
         let mut inner = self.watchers.lock();
         inner.watchers.remove(&self.number);
-        inner.remembered -= self.remembered;
         for (namespace, topic) in &self.topics {
             if let Some(topics) = inner.topics.get_mut(namespace) {
                 topics.remove(topic, self.number);
@@ -338,7 +344,7 @@ fn nothing() -> Arc<Published> {
 
 /// The name under which the watches of a principal are counted. A caller that may assume a role chooses the names of its
 /// sessions.
-pub(super) fn share(principal: &Principal) -> String {
+pub(crate) fn share(principal: &Principal) -> String {
     match principal {
         Principal::Session(session) => session.role.as_str().to_owned(),
         _ => principal.arn(),

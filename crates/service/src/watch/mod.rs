@@ -7,8 +7,10 @@
 //! ```text
 //! follow   one task a node compares states while anybody watches, and passes a read barrier every 10 s
 //!   |- marks     who watches what, and what each watcher has to look at
+//!   |- capacity  the slots and the memory of watches, shared by account
 //! Watch    looks at its marks, and tells of one secret after the other
 //!   |- request   the secrets that are watched
+//!   |- audit     the records of a watch
 //!   `- sight     what the watcher may see, decided anew on each state that it is told of
 //! ```
 //!
@@ -19,6 +21,8 @@
 //!   changes with one index, only the last message has that index; the others have the one before. A Reset begins the
 //!   indexes anew.
 
+mod audit;
+mod capacity;
 mod follow;
 mod marks;
 mod request;
@@ -35,7 +39,7 @@ use state::{BeginHistory, Command, History, Secret, SecretUid};
 use tokio::time::{Instant, sleep, sleep_until};
 use types::{ApiError, ErrorCode, Principal, ProposalId, SecretArn, SecretId, StagingLabel};
 
-use self::marks::{Place, Taken, share};
+use self::marks::{Place, Taken};
 use self::request::WatchRequest;
 use self::sight::{Sight, has_same_access, may_describe, may_have_grant, must_list, see, view_of};
 use crate::api::{
@@ -49,7 +53,7 @@ use crate::replicated::Replicated;
 use crate::secrets::{GetSecretValue, describe};
 use crate::service::Service;
 
-pub(crate) use marks::Watchers;
+pub(crate) use marks::{Watchers, share};
 
 /// Shortest time between two looks of a watcher at its marks. Changes in between are told as one.
 const LOOK_PAUSE: Duration = Duration::from_millis(50);
@@ -57,6 +61,8 @@ const LOOK_PAUSE: Duration = Duration::from_millis(50);
 const CATCH_UP_PAUSE: Duration = Duration::from_millis(5);
 /// Secrets that are decided on before others on the runtime have their turn.
 const SECRETS_A_TURN: u32 = 64;
+/// Steps for checking whether a deleted secret was watched.
+const STEPS_PER_GONE_SECRET: u64 = 256;
 
 /// Messages of a watch. After an error there is none.
 pub type Watching = BoxStream<'static, Result<WatchMessage, ApiError>>;
@@ -235,9 +241,13 @@ impl<R: Replicated + 'static> Watch<R> {
         let (is_first, now) = (self.stage == Stage::Begins, view.index());
         let is_all = is_first || marks.all;
         let secrets: BTreeSet<SecretUid> = match is_all {
-            true => self.request.find(&view).await.into_iter().chain(self.told.keys().copied()).collect(),
+            true => {
+                let found = self.request.find(&view, &mut self.place.reservation).await?;
+                found.into_iter().chain(self.told.keys().copied()).collect()
+            }
             false => marks.secrets,
         };
+        self.place.reservation.track_at_least(secrets.len())?;
         let since = if is_first { earlier.unwrap_or_default() } else { self.decided_at };
         let mut due = Vec::new();
         for (count, uid) in secrets.into_iter().enumerate() {
@@ -263,8 +273,9 @@ impl<R: Replicated + 'static> Watch<R> {
             due.push(Due { index, uid, is_there: true, is_news, may_be_known: is_first && earlier.is_some() });
         }
         if let Some(earlier) = earlier.filter(|_| is_first) {
-            self.denied = denied(&self.request, &view);
-            due.extend(gone_since(earlier, &self.request, &view));
+            let (allowed, denied) = decide_targets(&self.request, &view).await?;
+            self.denied = denied;
+            due.extend(gone_since(earlier, &self.request, &allowed, &view).await?);
         }
         if is_all {
             self.decided_at = now;
@@ -273,7 +284,7 @@ impl<R: Replicated + 'static> Watch<R> {
         self.due = in_order(due);
         self.has_progress |= is_confirmed;
         self.last_look = Instant::now();
-        self.place.remember(self.told.len() + self.due.len())
+        self.place.reservation.track(self.told.len() + self.due.len())
     }
 
     /// The event that a secret is worth on the newest state; `None` if the watcher knows it all.
@@ -286,7 +297,10 @@ impl<R: Replicated + 'static> Watch<R> {
         let state = self.place.followed();
         let view = view_of(&self.door, &self.caller, state.clone())?;
         must_list(&self.request, &view)?;
-        let (secret, is_readable) = match see(&self.request, due.uid, &view) {
+        let sight = see(&self.request, due.uid, &view);
+        // Large policies make a few decisions as expensive as a whole turn.
+        view.work.pause().await?;
+        let (secret, is_readable) = match sight {
             Sight::Shown { secret, is_readable } => (secret, is_readable),
             Sight::Missing => {
                 let was_known = self.told.remove(&due.uid).is_some() || due.may_be_known;
@@ -304,8 +318,13 @@ impl<R: Replicated + 'static> Watch<R> {
             Sight::Denied(secret) => {
                 // A caller that may list secrets may know the name of each.
                 let may_know = due.may_be_known && due.is_news && self.request.has_prefix_of(&secret.name);
-                let was_known = self.told.remove(&due.uid).is_some() || may_know;
-                return Ok(was_known.then(|| unseen(&secret.arn, secret.name.as_str())));
+                let was_told = self.told.remove(&due.uid).is_some();
+                // Only the start of the watch and the loss of access are recorded, not each later change.
+                let is_requested = self.stage == Stage::Syncs && self.request.names(&secret);
+                if self.request.with_values && secret.namespace == view.namespace && (was_told || is_requested) {
+                    audit::record_denial(&self.door, &secret, &view).await;
+                }
+                return Ok((was_told || may_know).then(|| unseen(&secret.arn, secret.name.as_str())));
             }
         };
         let had = self.told.insert(due.uid, is_readable);
@@ -314,11 +333,14 @@ impl<R: Replicated + 'static> Watch<R> {
             return Ok(None);
         }
         let described = describe(&secret, view.state());
-        let with_value = is_readable && self.request.with_values;
+        let current_version_id = secret.holder(&StagingLabel::Current).cloned();
+        // A value that the watcher may not read is requested too, so that the denial has a record.
+        let with_value = self.request.with_values && (is_readable || current_version_id.is_some());
         let value = if with_value { value_on(&self.door, &self.caller, state, &secret.arn).await? } else { None };
+        let value = value.filter(|_| is_readable);
         Ok(Some(WatchEvent::Changed(Box::new(ChangedSecret {
             secret: described,
-            current_version_id: secret.holder(&StagingLabel::Current).cloned(),
+            current_version_id,
             is_refused: !is_readable || with_value && value.is_none(),
             value,
         }))))
@@ -345,7 +367,8 @@ async fn prepare<R: Replicated + 'static>(
     let _turn = door.enter(caller)?;
     let mut view = door.view_past_barrier(caller, record).await?;
     door.throttle.charge(&view.principal, caller.arrived)?;
-    let request = WatchRequest::parse(input, &view.namespace)?;
+    let mut request = WatchRequest::parse(input, &view.namespace)?;
+    audit::describe(&request, &view, record);
     must_list(&request, &view)?;
     if view.state().history().is_none() {
         begin_history(door, &view).await?;
@@ -355,10 +378,14 @@ async fn prepare<R: Replicated + 'static>(
     let name = history_name(&history, &view.principal);
     let earliest = history.since.max(history.forgotten_through);
     let is_good = |(index, of): &&(u64, Vec<u8>)| *of == name && (earliest..=view.index()).contains(index);
-    let known_through = request.after.as_ref().filter(is_good).map(|(index, _)| *index);
-    let is_lost = request.after.is_some() && known_through.is_none();
+    // The caller chooses the length of the history, so the watch does not keep it.
+    let after = request.after.take();
+    let known_through = after.as_ref().filter(is_good).map(|(index, _)| *index);
+    let is_lost = after.is_some() && known_through.is_none();
     let topics = request.topics(&view.namespace);
-    let (place, is_first) = door.watchers.join(door.replicated.local_state(), &view.principal, topics)?;
+    let headers = [&caller.user_agent, &caller.host, &caller.consistency].into_iter().flatten().map(String::len);
+    let bytes = request.bytes() + headers.sum::<usize>();
+    let (place, is_first) = door.watchers.join(door.replicated.local_state(), &view.principal, topics, bytes)?;
     if is_first {
         tasks::spawn(follow::follow(door.clone()));
     }
@@ -393,32 +420,45 @@ fn changed_at(secret: &Secret, request: &WatchRequest, history: Option<&History>
     changed.max(history.map_or(0, |history| history.since))
 }
 
-/// Names that the caller may not describe. A watcher that comes back may know their secrets. It is told so whether or
-/// not there are such secrets, and learns nothing by it.
-fn denied(request: &WatchRequest, view: &View<'_>) -> Vec<UnseenSecret> {
-    let denied = request.targets.iter().filter(|target| !may_describe(target, view));
-    let unseen = denied.filter_map(|target| match &target.secret.id {
-        SecretId::Name(name) => Some(UnseenSecret { arn: None, name: Some(name.as_str().to_owned()) }),
-        SecretId::Arn(arn) => Some(UnseenSecret { arn: Some(arn.clone()), name: None }),
-        SecretId::Nowhere => None,
-    });
-    unseen.collect()
+/// Splits the names and ARNs of a request into those that the caller may describe and the others. A watcher that comes
+/// back may know the secrets of the others. It is told so whether or not there are such secrets, and learns nothing by
+/// it.
+async fn decide_targets<'r>(
+    request: &'r WatchRequest,
+    view: &View<'_>,
+) -> Result<(BTreeSet<&'r str>, Vec<UnseenSecret>), ApiError> {
+    let (mut allowed, mut denied) = (BTreeSet::new(), Vec::new());
+    for target in &request.targets {
+        view.work.pause().await?;
+        match (&target.secret.id, may_describe(target, view)) {
+            (SecretId::Name(name), true) => _ = allowed.insert(name.as_str()),
+            (SecretId::Arn(arn), true) => _ = allowed.insert(arn.as_str()),
+            (SecretId::Name(name), false) => denied.push(UnseenSecret { arn: None, name: Some(name.to_string()) }),
+            (SecretId::Arn(arn), false) => denied.push(UnseenSecret { arn: Some(arn.clone()), name: None }),
+            (SecretId::Nowhere, _) => {}
+        }
+    }
+    Ok((allowed, denied))
 }
 
-/// Watched secrets that are gone since an index, as far as the caller may hear of them.
-fn gone_since(index: u64, request: &WatchRequest, view: &View<'_>) -> Vec<Due> {
-    let gone = view.state().gone_after(index).filter(|gone| {
-        let is_named = |id: &SecretId| match id {
-            SecretId::Name(name) => *name == gone.name,
-            SecretId::Arn(arn) => *arn == gone.arn,
-            SecretId::Nowhere => false,
-        };
-        let mut named = request.targets.iter().filter(|target| is_named(&target.secret.id));
-        request.was_for(gone, &view.namespace)
-            && (request.has_prefix_of(&gone.name) || named.any(|target| may_describe(target, view)))
-    });
-    let due = |uid, index| Due { index, uid, is_there: false, is_news: true, may_be_known: true };
-    gone.map(|gone| due(gone.uid, gone.index)).collect()
+/// Watched secrets that are gone since an index, as far as the caller may hear of them. `allowed` has the names and
+/// ARNs that the caller may describe.
+async fn gone_since(
+    index: u64,
+    request: &WatchRequest,
+    allowed: &BTreeSet<&str>,
+    view: &View<'_>,
+) -> Result<Vec<Due>, ApiError> {
+    let mut due = Vec::new();
+    for gone in view.state().gone_after(index) {
+        view.work.steps.take(STEPS_PER_GONE_SECRET);
+        view.work.pause().await?;
+        let is_allowed = || allowed.contains(gone.name.as_str()) || allowed.contains(gone.arn.as_str());
+        if request.was_for(gone, &view.namespace) && (request.has_prefix_of(&gone.name) || is_allowed()) {
+            due.push(Due { index: gone.index, uid: gone.uid, is_there: false, is_news: true, may_be_known: true });
+        }
+    }
+    Ok(due)
 }
 
 /// Secrets in the order in which they are told. A watch that is interrupted between two changes with the same index must

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use state::{GoneSecret, Secret, SecretUid};
 use types::{ApiError, ErrorCode, NameError, Namespace, SecretArn, SecretId, SecretName, limits};
 
+use super::capacity::Reservation;
 use super::marks::Topic;
 use crate::api::WatchSecretsInput;
 use crate::door::View;
@@ -15,6 +16,12 @@ use crate::shape::{Constraints, DescribeSecretRequest, secrets};
 const NOTHING: &str = "A watch needs a secret ID or a name prefix. An empty prefix stands for all secrets.";
 /// Secrets that are looked up before others on the runtime have their turn.
 pub(super) const SECRETS_A_TURN: usize = 1_000;
+/// Bytes that every watch holds, including its first marks.
+const WATCH_OVERHEAD_BYTES: usize = 2 << 10;
+/// Bytes of the sets and indexes for one name, ARN or prefix.
+const ENTRY_OVERHEAD_BYTES: usize = 512;
+/// Copies that a watch can hold of a name, ARN or prefix.
+const ENTRY_COPIES: usize = 3;
 
 /// The secrets that a watcher wants to be told of, and how.
 #[derive(Debug)]
@@ -76,6 +83,17 @@ impl WatchRequest {
         })
     }
 
+    /// Returns an upper estimate of the memory that a watch holds for this request.
+    pub(super) fn bytes(&self) -> usize {
+        let entries = self.targets.iter().map(|target| &target.secret.given).chain(&self.prefixes);
+        WATCH_OVERHEAD_BYTES + entries.map(|text| ENTRY_OVERHEAD_BYTES + ENTRY_COPIES * text.len()).sum::<usize>()
+    }
+
+    /// Returns whether a secret is watched by its name or ARN, and not only by a prefix.
+    pub(super) fn names(&self, secret: &Secret) -> bool {
+        self.names.contains(&secret.name) || self.arns.contains(&secret.arn)
+    }
+
     /// The topics that lead to the secrets, and may lead to others too.
     pub(super) fn topics(&self, namespace: &Namespace) -> Vec<(Namespace, Topic)> {
         let names = self.names.iter().map(|name| (namespace.clone(), Topic::Name(name.clone())));
@@ -103,22 +121,30 @@ impl WatchRequest {
         self.arns.contains(arn) || namespace == home && (self.names.contains(name) || self.has_prefix_of(name))
     }
 
-    /// All watched secrets that are there on one state.
-    pub(super) async fn find(&self, view: &View<'_>) -> BTreeSet<SecretUid> {
+    /// All watched secrets that are there on one state. They are charged to `reservation` as they are found.
+    ///
+    /// # Errors
+    /// Those of [`Reservation::track`].
+    pub(super) async fn find(
+        &self,
+        view: &View<'_>,
+        reservation: &mut Reservation,
+    ) -> Result<BTreeSet<SecretUid>, ApiError> {
         let (state, home) = (view.state(), &view.namespace);
         let named = self.names.iter().filter_map(|name| state.secret_named(home, name));
         let by_arn = self.arns.iter().filter_map(|arn| state.secret_by_arn(arn));
         let mut found: BTreeSet<SecretUid> = named.chain(by_arn).map(uid_of).collect();
-        let Some(index) = state.namespace(home) else { return found };
+        let Some(index) = state.namespace(home) else { return Ok(found) };
         for bounds in self.prefixes.iter().filter_map(|prefix| name_bounds(Some(prefix))) {
             for (count, (_, uid)) in index.by_name.range(bounds).enumerate() {
                 if count % SECRETS_A_TURN == SECRETS_A_TURN - 1 {
+                    reservation.track_at_least(found.len())?;
                     tokio::task::yield_now().await;
                 }
                 found.insert(*uid);
             }
         }
-        found
+        Ok(found)
     }
 }
 

@@ -118,6 +118,6 @@ fn has_same_principal(principal: &Principal, view: &View<'_>, since: u64) -> boo
     !view.session_rests_on_tags() && view.state().principal_unchanged_since(principal, since)
 }
 
-fn target(arn: &SecretArn) -> SecretTarget {
+pub(super) fn target(arn: &SecretArn) -> SecretTarget {
     SecretTarget { given: arn.as_str().to_owned(), id: SecretId::Arn(arn.clone()) }
 }

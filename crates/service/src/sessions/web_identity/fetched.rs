@@ -13,9 +13,10 @@ use key_service::Barrier;
 use net::{Asked, FetchError, Trust};
 use serde::Deserialize;
 use state::OidcProvider;
-use tokio::sync::{Notify, OnceCell, OwnedSemaphorePermit, Semaphore, SemaphorePermit};
+use tasks::{FairPool, Permit, PoolLimits};
+use tokio::sync::{Notify, OnceCell, Semaphore, SemaphorePermit};
 use tokio::time::timeout;
-use types::{ApiError, ErrorCode, limits};
+use types::{AccountId, ApiError, ErrorCode, limits};
 
 use super::keys::Keys;
 use super::reviewed::{ApiServer, Reviews};
@@ -31,18 +32,20 @@ const QUEUE_TIME: Duration = Duration::from_secs(1);
 /// Requests that wait or queue for all providers together. Otherwise an account with many providers could fill the node
 /// with waiting requests. Others are refused at once.
 const ALL_WAITING: usize = 256;
+/// The share of [`ALL_WAITING`] that the providers of one account may use.
+const ACCOUNT_SHARE_PERCENT: u8 = 75;
 /// The longest time that asking takes: the issuer tells where its keys are, and then there are the keys.
 const LONGEST: Duration = LOOK_UP_TIMEOUT.saturating_add(limits::IDENTITY_PROVIDER_TIMEOUT.saturating_mul(2));
 
 /// The place of one request among [`ALL_WAITING`]. It is taken when the request first waits, and it counts for every
 /// provider that the request waits for.
-pub(crate) type Seat = OnceCell<OwnedSemaphorePermit>;
+pub(crate) type Seat = OnceCell<Permit<AccountId>>;
 
 /// The identity providers of all accounts, as far as this node knows them.
 pub(crate) struct IdentityProviders {
     /// By the number of the provider.
     providers: Mutex<HashMap<u64, Arc<Provider>>>,
-    waiting: Arc<Semaphore>,
+    waiting: FairPool<AccountId>,
     reach: OnceLock<Arc<Reach>>,
     /// Opens the credentials for API servers.
     pub(super) barrier: Arc<Barrier>,
@@ -76,7 +79,8 @@ impl Known {
 
 impl IdentityProviders {
     pub(crate) fn new(barrier: Arc<Barrier>) -> Self {
-        let (providers, waiting) = (Mutex::default(), Arc::new(Semaphore::new(ALL_WAITING)));
+        let limits = PoolLimits { capacity: ALL_WAITING, share_percent: ACCOUNT_SHARE_PERCENT, waiters: 0 };
+        let (providers, waiting) = (Mutex::default(), FairPool::new(limits));
         Self { providers, waiting, reach: OnceLock::new(), barrier, reviews: Reviews::default() }
     }
 
@@ -133,7 +137,7 @@ impl IdentityProviders {
         if let Some(keys) = place.known().keys.clone().filter(|keys| keys.has(key)) {
             return Ok(keys);
         }
-        let _waits = self.wait(&place, seat).await.ok_or_else(unreachable)?;
+        let _waits = self.wait(&place, provider.account, seat).await.ok_or_else(unreachable)?;
         // A request that hears no answer takes the keys that are there.
         _ = timeout(LONGEST, answered).await;
         place.known().keys.clone().ok_or_else(unreachable)
@@ -144,8 +148,13 @@ impl IdentityProviders {
     }
 
     /// Lets a request wait for a provider; `None` if too many do.
-    pub(super) async fn wait<'a>(&self, place: &'a Provider, seat: &Seat) -> Option<SemaphorePermit<'a>> {
-        let sit_down = || std::future::ready(self.waiting.clone().try_acquire_owned());
+    pub(super) async fn wait<'a>(
+        &self,
+        place: &'a Provider,
+        account: AccountId,
+        seat: &Seat,
+    ) -> Option<SemaphorePermit<'a>> {
+        let sit_down = || std::future::ready(self.waiting.try_acquire(account, 1));
         _ = seat.get_or_try_init(sit_down).await.ok()?;
         timeout(QUEUE_TIME, place.waiting.acquire()).await.ok()?.ok()
     }
@@ -303,6 +312,10 @@ mod tests {
         )
     }
 
+    fn other_account() -> AccountId {
+        "999999999999".parse().unwrap()
+    }
+
     #[tokio::test]
     async fn keys_that_are_known_are_given_while_the_provider_is_silent() {
         let (_listener, provider) = silent().await;
@@ -344,7 +357,7 @@ mod tests {
         let (place, seat) = (keys.place(1), Seat::new());
         let all = place.waiting.acquire_many(WAITING.try_into().unwrap()).await.unwrap();
         // The request finds no place at first.
-        let (waits, ()) = tokio::join!(keys.wait(&place, &seat), async { drop(all) });
+        let (waits, ()) = tokio::join!(keys.wait(&place, other_account(), &seat), async { drop(all) });
         assert!(waits.is_some());
     }
 
@@ -354,25 +367,27 @@ mod tests {
         let seat = Seat::new();
         for uid in 0..8 {
             let place = keys.place(uid);
-            assert!(keys.wait(&place, &seat).await.is_some());
-            assert_eq!(keys.waiting.available_permits(), ALL_WAITING - 1);
+            assert!(keys.wait(&place, other_account(), &seat).await.is_some());
+            assert_eq!(keys.waiting.in_use(), 1);
         }
         drop(seat);
-        assert_eq!(keys.waiting.available_permits(), ALL_WAITING);
+        assert_eq!(keys.waiting.in_use(), 0);
     }
 
     #[tokio::test]
-    async fn silent_providers_together_hold_only_so_many() {
+    async fn silent_providers_of_one_account_do_not_block_another() {
         let (_listener, provider) = silent().await;
         let keys = Arc::new(providers());
         let wait = |uid| {
             let (keys, provider) = (keys.clone(), OidcProvider { uid, ..provider.clone() });
             tokio::spawn(async move { keys.keys(&provider, Some("new"), true, &Seat::new()).await.map(drop) })
         };
-        let _waiting: Vec<_> = (0..ALL_WAITING).map(|one| wait(one as u64 / 32)).collect();
-        while keys.waiting.available_permits() > 0 {
+        let share = ALL_WAITING * usize::from(ACCOUNT_SHARE_PERCENT) / 100;
+        let _waiting: Vec<_> = (0..share).map(|one| wait(one as u64 / 32)).collect();
+        while keys.waiting.in_use() < share {
             tokio::task::yield_now().await;
         }
         assert_eq!(wait(1_000).await.unwrap().unwrap_err().code, ErrorCode::IdentityProviderUnreachable);
+        assert!(keys.wait(&keys.place(1_001), other_account(), &Seat::new()).await.is_some());
     }
 }

@@ -92,7 +92,7 @@ impl IdentityProviders {
     ) -> Result<bool, ApiError> {
         let no_answer = || ApiError::new(ErrorCode::IdentityProviderUnreachable, NO_ANSWER);
         let place = self.place(provider.uid);
-        let _waits = self.wait(&place, seat).await.ok_or_else(no_answer)?;
+        let _waits = self.wait(&place, provider.account, seat).await.ok_or_else(no_answer)?;
         let reach = self.reach();
         let answer = match ApiServer::open(provider, &self.barrier) {
             Ok(server) => server.accepts(token, vouched, &Calls::new(&reach, may_be_here).await).await,

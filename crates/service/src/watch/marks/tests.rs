@@ -3,6 +3,7 @@ use state::Versions;
 use types::{Region, SecretArn, Timestamp, VersionId};
 
 use super::*;
+use crate::watch::capacity::WATCH_BYTES;
 
 fn home() -> Namespace {
     Namespace { account: "123456789012".parse().unwrap(), region: Region::parse("us-east-1").unwrap() }
@@ -47,7 +48,7 @@ fn principal(number: u64) -> Principal {
 
 fn join(watchers: &Arc<Watchers>, topics: Vec<Topic>) -> Place {
     let topics = topics.into_iter().map(|topic| (home(), topic)).collect();
-    watchers.join(at(1), &principal(1), topics).unwrap().0
+    watchers.join(at(1), &principal(1), topics, 0).unwrap().0
 }
 
 /// The numbers of the marked secrets, and whether everything is marked.
@@ -127,23 +128,68 @@ fn a_barrier_confirms_only_what_is_followed() {
     assert!(!place.take().is_confirmed);
 }
 
-#[test]
-fn watches_are_bounded_by_node_and_by_principal_and_come_back() {
-    let watchers = Arc::<Watchers>::default();
-    let join = |number| watchers.join(at(1), &principal(number), vec![(home(), Topic::Name(name("a")))]);
-    let mut places: Vec<_> = (0..limits::WATCHES_PER_PRINCIPAL).map(|_| join(1).unwrap().0).collect();
-    assert_eq!(join(1).err().unwrap().code, ErrorCode::Throttling);
-    places.extend((limits::WATCHES_PER_PRINCIPAL..limits::WATCHES).map(|_| join(2).unwrap().0));
-    assert_eq!(join(3).err().unwrap().code, ErrorCode::ServiceUnavailable);
-    assert!(watchers.are_there());
+fn user(account: u64, letter: u8) -> Principal {
+    Principal::User(Arc::new(types::UserPrincipal {
+        account: types::AccountId::from_number(account).unwrap(),
+        id: types::UniqueId::new(types::IdentityKind::User, [letter; 17]),
+        name: types::UserName::parse(&char::from(letter).to_string()).unwrap(),
+        path: types::IamPath::root(),
+    }))
+}
 
-    let mut place = places.pop().unwrap();
-    place.remember(limits::WATCHED_SECRETS).unwrap();
-    assert_eq!(places[0].remember(1).err().unwrap().code, ErrorCode::ServiceUnavailable);
-    drop(place);
-    places[0].remember(1).unwrap();
+fn open(watchers: &Arc<Watchers>, principal: &Principal, bytes: usize) -> Result<Place, ErrorCode> {
+    let joined = watchers.join(at(1), principal, vec![(home(), Topic::Name(name("a")))], bytes);
+    joined.map(|(place, _)| place).map_err(|error| error.code)
+}
+
+fn fill(watchers: &Arc<Watchers>, principal: &Principal, bytes: usize) -> Vec<Place> {
+    std::iter::from_fn(|| open(watchers, principal, bytes).ok()).collect()
+}
+
+#[test]
+fn one_account_cannot_take_all_slots() {
+    let watchers = Arc::<Watchers>::default();
+    let places = [b'A', b'B'].map(|letter| fill(&watchers, &user(1, letter), 0));
+    assert_eq!(places[0].len(), limits::WATCHES_PER_PRINCIPAL);
+    assert_eq!(open(&watchers, &user(1, b'A'), 0).err(), Some(ErrorCode::Throttling));
+    assert_eq!(open(&watchers, &user(1, b'C'), 0).err(), Some(ErrorCode::ServiceUnavailable));
+    assert!(open(&watchers, &principal(2), 0).is_ok());
+    assert!(watchers.are_there());
     drop(places);
     assert!(!watchers.are_there());
     let inner = watchers.lock();
-    assert_eq!((inner.remembered, inner.topics.len(), inner.shares.len()), (0, 0, 0));
+    assert!(inner.capacity.is_unused() && inner.topics.is_empty() && inner.shares.is_empty());
+}
+
+#[test]
+fn one_principal_or_account_cannot_take_all_memory() {
+    const BYTES: usize = 1 << 20;
+    let watchers = Arc::<Watchers>::default();
+    let places = [b'A', b'B', b'C'].map(|letter| fill(&watchers, &user(1, letter), BYTES));
+    assert!(!places[1].is_empty() && places.iter().flatten().count() * BYTES < WATCH_BYTES);
+    assert_eq!(open(&watchers, &user(1, b'D'), BYTES).err(), Some(ErrorCode::Throttling));
+    assert!(open(&watchers, &principal(2), BYTES).is_ok());
+}
+
+#[test]
+fn one_account_cannot_track_all_secrets() {
+    let watchers = Arc::<Watchers>::default();
+    let [mut greedy, mut other] = [1, 2].map(|account| open(&watchers, &principal(account), 0).unwrap());
+    assert_eq!(greedy.reservation.track(limits::WATCHED_SECRETS).unwrap_err().code, ErrorCode::ServiceUnavailable);
+    greedy.reservation.track(limits::WATCHED_SECRETS / 10 * 9).unwrap();
+    other.reservation.track(1_000).unwrap();
+    assert!(other.reservation.track(limits::WATCHED_SECRETS / 2).is_err());
+    greedy.reservation.track(1).unwrap();
+    other.reservation.track(limits::WATCHED_SECRETS / 2).unwrap();
+}
+
+#[test]
+fn marks_without_memory_mean_everything() {
+    let watchers = Arc::<Watchers>::default();
+    let place = join(&watchers, vec![Topic::Prefix(String::new())]);
+    place.take();
+    let _flood = [1 << 20, 1 << 10].map(|bytes| [b'A', b'B'].map(|letter| fill(&watchers, &user(1, letter), bytes)));
+    let changed: Vec<_> = (0..MARKS_PER_CHARGE as u64).map(|uid| secret(uid, "b")).collect();
+    watchers.mark(at(2), Some(&changed));
+    assert_eq!(marked(&place), (vec![], true));
 }
