@@ -436,12 +436,26 @@ macro_rules! rows {
     };
 }
 
+/// Receives every use case of the table, for tests that cover all operations.
+#[cfg(test)]
+pub(crate) trait UseCaseVisitor {
+    fn read<U: Read<Input: RequestInput>>(&mut self);
+    fn write<U: Write<Input: RequestInput>>(&mut self);
+    fn administer<U: UseCase<Input: RequestInput>>(&mut self);
+}
+
 macro_rules! use_cases {
     (frequent { $($way:ident $frequent:ident;)+ } rare { $($rare_way:ident $rare:ident;)+ }) => {
         /// Names of operations in policies, for tests over all of them.
         #[cfg(test)]
         pub(crate) const OPERATIONS: &[&str] =
             &[$(<$frequent as UseCase>::ACTION.name(),)+ $(<$rare as UseCase>::ACTION.name()),+];
+
+        #[cfg(test)]
+        pub(crate) fn visit_use_cases(visitor: &mut impl UseCaseVisitor) {
+            $(visitor.$way::<$frequent>();)+
+            $(visitor.$rare_way::<$rare>();)+
+        }
 
         const FREQUENT_ROWS: Table = table([&FREQUENT_APART, rows! { $($way $frequent;)+ }]);
         const RARE_ROWS: Table = table([&RARE_APART, rows! { $($rare_way $rare;)+ }]);

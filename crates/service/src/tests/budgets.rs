@@ -1,1 +1,6 @@
+//! Step budgets and fair shares.
 
+mod inputs;
+mod operations;
+mod samples;
+mod shares;

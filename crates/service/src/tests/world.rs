@@ -122,6 +122,11 @@ impl Replication {
         }
     }
 
+    /// Makes an earlier state the committed one again.
+    pub(super) fn rewind(&mut self, state: State) {
+        self.publish(state, self.next_index());
+    }
+
     pub(super) fn committed_state(&self) -> State {
         self.committed.state.clone()
     }
