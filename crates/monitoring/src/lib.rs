@@ -16,6 +16,8 @@ mod budget;
 mod change;
 mod evaluation;
 mod filter_policy;
+#[cfg(any(test, fuzzing))]
+pub mod fuzz;
 mod gauges;
 mod graph;
 mod number;

@@ -518,8 +518,6 @@ pub const RECORDED_TEXT_BYTES: usize = 1_024;
 pub const EVENTS_BYTES: usize = 2 << 20;
 /// Requests of one unknown sender with one error in a second that get records of their own. One record counts the rest.
 pub const STRANGERS_RECORDED: u64 = 10;
-/// Unknown senders that are told apart within a second.
-pub const STRANGERS: usize = 1_000;
 
 // Monitoring. Alarms, topics and filters are counted in each region of an account.
 

@@ -27,6 +27,7 @@ const AUTHENTICATED_KEYS: &[&str] = &[
     "aws:username",
     "aws:viaawsservice",
     "cloudwatch:namespace",
+    "conclave:scope",
     "iam:permissionsboundary",
     "iam:policyarn",
     "kms:bypasspolicylockoutsafetycheck",
