@@ -143,7 +143,11 @@ impl Service {
     }
 
     /// Finds the secret in the last backup before the time.
-    async fn search(&self, search: &Search, principal: Option<&types::Principal>) -> Result<(BackupName, Seen), ApiError> {
+    async fn search(
+        &self,
+        search: &Search,
+        principal: Option<&types::Principal>,
+    ) -> Result<(BackupName, Seen), ApiError> {
         let failed = |error: PlaceError| refused(format!("The backup cannot be read: {}.", error.with_causes()));
         let turn = self.door.backup_searches.try_acquire(principal.map(crate::watch::share), 1);
         let turn = turn.map_err(|_| ApiError::new(ErrorCode::ServiceUnavailable, BUSY))?;

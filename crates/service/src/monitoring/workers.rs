@@ -51,8 +51,11 @@ pub(super) async fn offload<T: Send + 'static>(
     job: impl FnOnce(&Steps) -> T + Send + 'static,
 ) -> Result<T, ApiError> {
     let work = view.work.clone();
-    let Some(monitor) = view.monitor else { return Ok(job(&work.steps)) };
-    let finished = monitor.workers.run(view.namespace.account, move || job(&work.steps));
+    let job = move || job(&work.steps);
+    let Some(monitor) = view.monitor else {
+        return tasks::blocking(job).await.map_err(|_| ErrorCode::InternalService.into());
+    };
+    let finished = monitor.workers.run(view.namespace.account, job);
     tokio::time::timeout_at(view.deadline.into(), finished).await.map_err(|_| ErrorCode::ServiceUnavailable)?
 }
 
