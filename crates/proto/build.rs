@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use prost::Message;
 use tonic_prost_build::{Builder, Config, FileDescriptorSet};
@@ -86,7 +86,9 @@ const SECRET: &[(&str, &[&str])] = &[
 ];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let root = Path::new(&std::env::var("CARGO_MANIFEST_DIR")?).join("../../proto");
+    // `conclave` in this directory is a symbolic link to the repository's `proto/conclave`. Cargo copies its target when
+    // it vendors or packages the crate, which it does not do for files outside the crate.
+    let root = PathBuf::from(std::env::var("CARGO_MANIFEST_DIR")?);
     for file in FILES {
         println!("cargo:rerun-if-changed={}", root.join(file).display());
     }
