@@ -18,7 +18,7 @@ pub use proto::cluster::v1::{
 
 use crate::client::Client;
 use crate::error::{AttemptError, Error, Why};
-use crate::fate::{Fate, Repeat, ended};
+use crate::fate::{BestFailure, Fate, Repeat, ended};
 use crate::link::{Link, Messages, streaming};
 use crate::messages::services;
 
@@ -92,6 +92,7 @@ impl Client {
         let held = cluster.prove(None, Instant::now() + OPENING).await?;
         let first = cluster.endpoints.preferred();
         let mut failed = Error::Incomplete("node to ask");
+        let mut best = BestFailure::default();
         for position in first..first + cluster.endpoints.count() {
             let endpoint = cluster.endpoints.at(position);
             let message = Bytes::from(pb::CreateBackupRequest {}.encode_to_vec());
@@ -100,13 +101,13 @@ impl Client {
                 Ok(Ok(backup)) => return Ok(backup),
                 Ok(Err(status)) => {
                     let (error, fate) = (endpoint.failed(&status), Fate::of(&status));
-                    let error = ended(error, false, fate);
                     if fate == Fate::Refused {
-                        return Err(error);
+                        return Err(ended(error, false, fate));
                     }
-                    error
+                    let (error, fate) = best.record(error, fate);
+                    ended(error, false, fate)
                 }
-                Err(_) => Error::DeadlineExceeded(endpoint.error(Why::NoAnswer)),
+                Err(_) => Error::DeadlineExceeded(best.record(endpoint.error(Why::NoAnswer), Fate::NotDone).0),
             };
             cluster.endpoints.avoid(position);
         }

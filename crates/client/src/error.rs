@@ -43,7 +43,7 @@ impl Error {
         }
     }
 
-    /// The id of the request that was refused, or of the last attempt that a node has answered.
+    /// The id of the request that was refused, or of the attempt that the error reports.
     pub fn request_id(&self) -> Option<&str> {
         match self {
             Self::Refused(refusal) => refusal.request_id.as_deref(),

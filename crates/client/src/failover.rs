@@ -20,7 +20,7 @@ use zeroize::Zeroizing;
 
 use crate::caller::{Caller, Held, Proof};
 use crate::error::{AttemptError, Error, Why};
-use crate::fate::{Fate, Repeat, ended};
+use crate::fate::{BestFailure, Fate, Repeat, ended};
 use crate::link::{Answering, Link, unary};
 
 /// Time for a call with all its attempts, unless the client was told another.
@@ -219,7 +219,9 @@ impl Cluster {
         let deadline = begun + limits.whole;
         let first = self.endpoints.preferred();
         let mut held = self.prove(None, deadline).await?;
-        let mut in_doubt = false;
+        // The latest attempt that may have applied the write. Other attempts may say that they changed nothing.
+        let mut in_doubt = None;
+        let mut best = BestFailure::default();
         let mut attempt = 0;
         loop {
             let position = first + attempt;
@@ -232,18 +234,23 @@ impl Cluster {
                     return Ok((endpoint, response.into_inner()));
                 }
                 Ok(Err(status)) => status,
+                Err(_) if repeat == Repeat::Read => {
+                    return Err(Error::DeadlineExceeded(best.record(endpoint.error(Why::NoAnswer), Fate::NotDone).0));
+                }
                 Err(_) => return Err(endpoint.no_answer(repeat)),
             };
 
             let fate = Fate::of(&status);
-            in_doubt |= repeat != Repeat::Read && matches!(fate, Fate::Doubt { .. });
             let error = endpoint.failed(&status);
-            if held.has_ended(&error) && !in_doubt {
+            if repeat != Repeat::Read && matches!(fate, Fate::Doubt { .. }) {
+                in_doubt = Some(error.clone());
+            }
+            if held.has_ended(&error) && in_doubt.is_none() {
                 held = self.prove(Some(&held), deadline).await?;
                 continue;
             }
             if !fate.allows(repeat) {
-                return Err(ended(error, in_doubt, fate));
+                return Err(ended(error, in_doubt.is_some(), fate));
             }
             self.endpoints.avoid(position);
             tracing::debug!(endpoint = &*endpoint.address, attempt, status = ?status.code(), "attempt failed");
@@ -251,8 +258,9 @@ impl Cluster {
             attempt += 1;
             let pause = self.pause_before(attempt, fate);
             let all_have_answered = attempt >= self.endpoints.count() && begun.elapsed() >= limits.again;
+            let (error, fate) = best.record(error, fate);
             if attempt == ATTEMPTS || all_have_answered || Instant::now() + pause >= deadline {
-                return Err(ended(error, in_doubt, fate));
+                return Err(in_doubt.map_or_else(|| ended(error, false, fate), Error::OutcomeUnknown));
             }
             sleep(pause).await;
         }

@@ -82,7 +82,31 @@ pub(crate) fn ended(error: AttemptError, in_doubt: bool, fate: Fate) -> Error {
     }
 }
 
+/// The most informative failure among the attempts of one call.
+///
+/// The last attempt often reaches a node that is down, while an earlier one was told why the cluster cannot serve.
+#[derive(Default)]
+pub(crate) struct BestFailure(Option<(AttemptError, Fate)>);
+
+impl BestFailure {
+    /// Records a failure and returns the most informative one so far. Among equals, the latest wins.
+    pub(crate) fn record(&mut self, error: AttemptError, fate: Fate) -> (AttemptError, Fate) {
+        let earlier = self.0.take().filter(|(best, _)| best.why.rank() > error.why.rank());
+        self.0.insert(earlier.unwrap_or((error, fate))).clone()
+    }
+}
+
 impl Why {
+    /// Orders reasons by how much they say about the cluster.
+    const fn rank(&self) -> u8 {
+        match self {
+            Self::Answer(Refusal { code: Some(_), .. }) => 3,
+            Self::Certificate(_) => 2,
+            Self::Answer(_) => 1,
+            Self::Connection(_) | Self::NoAnswer => 0,
+        }
+    }
+
     /// The reason in the status of an attempt that failed.
     pub(crate) fn of(status: &Status) -> Self {
         if let Some(error) = from_wire_error(status) {

@@ -19,7 +19,7 @@ use crate::caller::Held;
 use crate::client::Client;
 use crate::error::{AttemptError, Error, Why};
 use crate::failover::{Cluster, pause};
-use crate::fate::{Fate, Repeat, ended};
+use crate::fate::{BestFailure, Fate, Repeat, ended};
 use crate::link::{Messages, streaming};
 use crate::secrets::{Secret, SecretDescription, description, secret};
 
@@ -152,6 +152,7 @@ impl Watch {
             messages: None,
             has_told: false,
             failures: 0,
+            best: BestFailure::default(),
             strangers: 0,
             is_over: false,
         };
@@ -219,6 +220,8 @@ struct Follower {
     has_told: bool,
     /// Streams that failed since the last progress.
     failures: usize,
+    /// The most informative of those failures.
+    best: BestFailure,
     /// Nodes in a row that do not know watches.
     strangers: usize,
     is_over: bool,
@@ -267,7 +270,7 @@ impl Follower {
         (self.has_told, self.strangers) = (true, 0);
         // A node that ends each stream soon after its first message is no better than one that does not answer.
         if matches!(message.event, Some(Event::Progress(_))) {
-            self.failures = 0;
+            (self.failures, self.best) = (0, BestFailure::default());
         }
         self.request.after_index = Some(message.index);
         if !message.history.is_empty() {
@@ -308,6 +311,7 @@ impl Follower {
         }
         self.cluster.endpoints.avoid(self.node);
         tracing::debug!(endpoint = error.endpoint, why = %error.why, "the watch goes on elsewhere");
+        let (error, _) = self.best.record(error, Fate::NotDone);
         // By now each node has been asked, also the one that the last stream came from.
         (self.failures == nodes + 1).then_some(Ok(WatchEvent::Interrupted(error)))
     }

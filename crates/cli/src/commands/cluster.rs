@@ -108,8 +108,8 @@ fn no_quorum(nodes: &[NodeStatus], without_quorum: &[u64]) -> Option<String> {
         return Some(format!("the cluster has no quorum: {away}. Start or unseal enough of them for a majority"));
     }
     (!without_quorum.is_empty()).then(|| {
-        "the nodes find no leader that a majority follows. If they are electing one, it is there within seconds; else look at \
-         the network between them"
+        "the cluster has no quorum: the nodes find no leader that a majority follows. An election takes seconds; if this \
+         lasts, check the network between them"
             .to_owned()
     })
 }
@@ -182,6 +182,10 @@ fn without_node(id: u64, connection: &Connection) -> Option<PathBuf> {
     })
 }
 
+/// Prints the members.
+///
+/// # Errors
+/// Also if no node has a quorum.
 async fn status(client: &Client, output: Output) -> anyhow::Result<()> {
     let ClusterHealth { status, without_quorum, held, backups, .. } = client.cluster_health().await?;
     let node = |node: &NodeStatus| {
@@ -192,7 +196,17 @@ async fn status(client: &Client, output: Output) -> anyhow::Result<()> {
     };
     let nodes: Vec<Value> = status.nodes.iter().map(node).collect();
     let backups_told = backups.as_ref().map(backups_json);
-    let json = json!({ "cluster_id": status.cluster_id, "nodes": nodes, "held": held, "backups": backups_told });
+    let serving = status.nodes.iter().filter(|node| node.facts.as_ref().is_some_and(|facts| !facts.sealed));
+    let (members, available) = (status.nodes.len(), serving.clone().count());
+    // The nodes' own verdict decides: the list also has learners, and a busy node may miss one status request.
+    let has_quorum = serving.clone().any(|node| !without_quorum.contains(&node.id));
+    let json = json!({
+        "cluster_id": status.cluster_id,
+        "nodes": nodes,
+        "quorum": has_quorum,
+        "held": held,
+        "backups": backups_told,
+    });
     output.print(&json, |out| {
         writeln!(
             out,
@@ -206,11 +220,18 @@ async fn status(client: &Client, output: Output) -> anyhow::Result<()> {
                 "node {id} has no quorum: it finds no leader that a majority follows, and serves no requests"
             )?;
         }
+        if has_quorum && 2 * available <= members {
+            writeln!(out, "warning: only {available} of {members} nodes are available, which may be no quorum")?;
+        }
         if held {
             writeln!(out, "held since the restore: rotations and deletions wait for `conclave cluster resume`")?;
         }
         backups.map_or(Ok(()), |backups| writeln!(out, "{}", backups_line(&backups)))
-    })
+    })?;
+    match no_quorum(&status.nodes, &without_quorum) {
+        Some(why) if !has_quorum => anyhow::bail!(why),
+        _ => Ok(()),
+    }
 }
 
 fn backups_json(backups: &BackupHealth) -> Value {

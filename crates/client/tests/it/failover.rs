@@ -256,3 +256,28 @@ fn a_client_and_its_calls_may_move_between_threads() {
     moves::<Error>();
     let _not_called = |client: Client| is_sent(async move { client.get_secret_value("prod/db").await });
 }
+
+#[tokio::test]
+async fn response_of_a_node_is_reported_before_a_connection_error() {
+    let pki = Pki::new();
+    let node = Node::start(&pki, [UNAVAILABLE, UNAVAILABLE]).await;
+    // Ten endpoints use up the attempts, so that each call ends at a dead one.
+    let endpoints: Vec<_> = [node.address].into_iter().chain((0..9).map(|_| dead())).collect();
+    let client = || pki.client(&endpoints).connect().unwrap();
+    let errors =
+        [client().get_secret_value("prod/db").await.unwrap_err(), client().put_secret_value(put()).await.unwrap_err()];
+    for error in errors {
+        let Error::Unavailable(reported) = &error else { panic!("{error:?}") };
+        assert_eq!(reported.endpoint, node.address.to_string());
+    }
+}
+
+#[tokio::test]
+async fn unknown_outcome_is_reported_before_a_later_rejection() {
+    let pki = Pki::new();
+    let (first, second) = (Node::start(&pki, [UNKNOWN]).await, Node::start(&pki, [UNAVAILABLE]).await);
+    let endpoints: Vec<_> = [first.address, second.address].into_iter().chain((0..8).map(|_| dead())).collect();
+    let error = pki.client(&endpoints).connect().unwrap().put_secret_value(put()).await.unwrap_err();
+    let Error::OutcomeUnknown(reported) = &error else { panic!("{error:?}") };
+    assert_eq!(reported.endpoint, first.address.to_string());
+}

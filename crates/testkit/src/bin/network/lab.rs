@@ -122,7 +122,8 @@ impl Lab {
     /// The leader.
     pub(crate) fn leader(&self) -> Result<u64> {
         until("a leader", PATIENCE, || {
-            let status = self.status()?;
+            // The command fails while there is no quorum.
+            let Ok(status) = self.status() else { return Ok(None) };
             let nodes = status["nodes"].as_array().context("a status without nodes")?;
             Ok(nodes.iter().find(|node| node["role"] == "leader").and_then(|node| node["id"].as_u64()))
         })
