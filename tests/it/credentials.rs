@@ -179,14 +179,6 @@ async fn dropped_server_ca_is_not_trusted() {
     let mut cluster = Cluster::start_with(1, &[("CONCLAVE_TLS_CERTIFICATE_LIFETIME_S", "60")]).unwrap();
     let operator = cluster.dir().join("operator");
     let read = |name: &str| fs::read_to_string(operator.join(name)).unwrap();
-    // `--drop` relies on the nodes' certificate reports, which a new cluster does not have yet.
-    until("the node to report its certificates", PATIENCE, || {
-        let listed = cluster.conclave(["cluster", "certificates", "--output", "json"]).run()?.stdout;
-        let listed: serde_json::Value = serde_json::from_str(&listed).unwrap_or_default();
-        let mut certificates = listed["certificates"].as_array().into_iter().flatten();
-        Ok(certificates.any(|listed| listed["kind"] == "server" && !listed["renews"].is_null()).then_some(()))
-    })
-    .unwrap();
     // The first CA is cross-signed by the client CA, and so is the second. The third is trusted directly.
     for _ in 0..2 {
         let old = CertificateAuthority::from_pem(&read("server-ca.pem"), PrivateKeyPem::new(read("server-ca.key")));

@@ -3,6 +3,7 @@
 //! The members renew their own certificates by the authorities in the state. An operator gives the cluster a new
 //! authority with its key, which is sealed here before it is proposed, and keeps a copy to issue new nodes by.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -135,7 +136,7 @@ impl Read for ListCertificates {
         clients.dedup_by(|next, one| next.name == one.name);
         Ok(ListCertificatesOutput {
             certificates: state.node_certificates().flat_map(of_node).collect(),
-            authorities: ROLES.into_iter().filter_map(|role| status(state, role)).collect(),
+            authorities: ROLES.into_iter().filter_map(|role| status(view, role)).collect(),
             clients,
         })
     }
@@ -145,15 +146,42 @@ fn certificate(node: NodeId, kind: &'static str, note: &CertificateNote) -> Node
     NodeCertificate { node, kind, ends: note.ends, renews: note.renews, path: note.path.to_string() }
 }
 
-fn status(state: &State, role: AuthorityRole) -> Option<AuthorityStatus> {
+fn status(view: &View<'_>, role: AuthorityRole) -> Option<AuthorityStatus> {
+    let state = view.state();
     let authority = state.authority(role)?;
+    let waits_for: BTreeSet<NodeId> = state.lacks_certificate_of(role).chain(unreported(view)).collect();
     Some(AuthorityStatus {
         role: role.name(),
         number: authority.number,
         certificate: authority.certificate.to_string(),
         former: authority.former.as_ref().map(|former| former.certificate.to_string()),
-        waits_for: state.lacks_certificate_of(role).collect(),
+        waits_for: waits_for.into_iter().collect(),
     })
+}
+
+/// The members that have not reported their certificates. The state alone cannot list them, because it learns of a
+/// member only some time after that member has started or joined.
+fn unreported(view: &View<'_>) -> Vec<NodeId> {
+    let mut members = view.members.ids();
+    members.retain(|node| view.state().certificates_of(*node).is_none());
+    members
+}
+
+/// Rejects a change that is safe only if every member's certificates are known.
+fn must_have_all_reports(view: &View<'_>) -> Result<(), ApiError> {
+    match unreported(view).first() {
+        Some(node) => Err(not_reported(&format!("Node {node} has not"))),
+        None if view.state().node_certificates().next().is_none() => Err(not_reported("No node has")),
+        None => Ok(()),
+    }
+}
+
+fn not_reported(subject: &str) -> ApiError {
+    let message = format!(
+        "{subject} reported its certificates yet, so the CAs that it needs are unknown. A running node reports within \
+         seconds: retry, or start or remove a node that is down. Nothing was changed."
+    );
+    ApiError::new(ErrorCode::InvalidRequest, message)
 }
 
 /// Gives the cluster an authority: the first one of its role, or the next one.
@@ -196,7 +224,7 @@ impl Write for SetAuthority {
         let number = known.map_or(1, |known| known.number.saturating_add(1));
         let by_former = match known {
             None => {
-                must_have_signed_nodes(state, role, certificate)?;
+                must_have_signed_nodes(view, role, certificate)?;
                 None
             }
             Some(_) => Some(certified_by_present(view, role, authority)?.into()),
@@ -224,9 +252,14 @@ fn must_make_no_clients(state: &State, certificate: &str) -> Result<(), ApiError
 }
 
 /// Refuses a first authority of nodes that is not theirs: the members would not know each other any more.
-fn must_have_signed_nodes(state: &State, role: AuthorityRole, certificate: &str) -> Result<(), ApiError> {
+fn must_have_signed_nodes(view: &View<'_>, role: AuthorityRole, certificate: &str) -> Result<(), ApiError> {
+    if role == AuthorityRole::Server {
+        return Ok(());
+    }
+    must_have_all_reports(view)?;
+    let state = view.state();
     let is_theirs = |node| state.certificates_of(node).is_some_and(|known| *known.node_authority == *certificate);
-    if role == AuthorityRole::Server || state.nodes().all(is_theirs) {
+    if state.nodes().all(is_theirs) {
         return Ok(());
     }
     let message = "This authority has not signed the certificates that all nodes have now. Give the one of the \
@@ -276,6 +309,7 @@ impl Write for DropAuthority {
         let Some(authority) = view.state().authority(role).filter(|authority| authority.former.is_some()) else {
             return Ok(Plan::Answer(()));
         };
+        must_have_all_reports(view)?;
         Ok(Plan::Propose(Command::DropAuthority(state::DropAuthority { role, number: authority.number })))
     }
 
@@ -340,6 +374,10 @@ fn signs_for(state: &State, role: AuthorityRole, certificate: &str) -> bool {
 
 /// Refuses to take away the last authority of clients that a member trusts.
 fn must_leave_an_authority(state: &State, certificate: &str) -> Result<(), ApiError> {
+    // Without a report or an added CA, nothing shows that a CA would be left.
+    if state.node_certificates().next().is_none() && state.client_authorities([]).is_empty() {
+        return Err(not_reported("No node has"));
+    }
     for node in state.node_certificates() {
         let trusted = state.client_authorities(node.client_authorities.iter().cloned());
         // Nodes match removed CAs by key, because a CA can have several certificates.

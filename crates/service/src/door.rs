@@ -24,7 +24,7 @@ use crate::monitoring::Monitor;
 use crate::reach::Reach;
 use crate::reads::{Relaxation, RelaxedReads, consistency};
 use crate::record::{IS_AUDITED, OpenRecord, Recorder, Recording};
-use crate::replicated::Replicated;
+use crate::replicated::{Members, Replicated};
 use crate::rotation_functions::{RegisteredFunctions, RotationFunctions};
 use crate::rotations::Counters;
 use crate::sealing::KeyCustody;
@@ -102,6 +102,7 @@ pub(crate) struct View<'a> {
     pub(crate) barrier: &'a Barrier,
     pub(crate) functions: &'a dyn RotationFunctions,
     pub(crate) regions: &'a [Region],
+    pub(crate) members: &'a dyn Members,
     pub(crate) date_orders: &'a DateOrders,
     pub(crate) searches: &'a Searches,
     /// The audit trail, for searches and events.
@@ -659,6 +660,7 @@ impl<R: Replicated> Door<R> {
             barrier: &self.barrier,
             functions: self.functions.as_ref(),
             regions: &self.regions,
+            members: &self.replicated,
             date_orders: &self.date_orders,
             searches: &self.searches,
             recording: &self.recording,

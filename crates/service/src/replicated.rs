@@ -6,12 +6,17 @@ use std::time::{Duration, Instant};
 
 use consensus::{NoQuorum, Proposal, ProposeError, Published, Receipt, Replica, Role, StaleState};
 use futures_util::future::BoxFuture;
-use types::Timestamp;
+use types::{NodeId, Timestamp};
 
 /// A state that many nodes keep.
 pub(crate) trait Replicated: Send + Sync {
     /// The state as this node has it now, which may be behind.
     fn local_state(&self) -> Arc<Published>;
+
+    /// The members of the cluster. The default knows only those whose start is recorded in the state.
+    fn member_ids(&self) -> Vec<NodeId> {
+        self.local_state().state.nodes().collect()
+    }
 
     /// The term in which this node leads, as far as it knows; `None` if another one does.
     fn leading_term(&self) -> Option<u64>;
@@ -38,6 +43,17 @@ pub(crate) trait Replicated: Send + Sync {
     ) -> impl Future<Output = Result<Receipt, ProposeError>> + Send;
 }
 
+/// [`Replicated::member_ids`] as a trait object.
+pub(crate) trait Members: Sync {
+    fn ids(&self) -> Vec<NodeId>;
+}
+
+impl<R: Replicated> Members for R {
+    fn ids(&self) -> Vec<NodeId> {
+        self.member_ids()
+    }
+}
+
 /// Proposes commands. It lives as long as the node, and need not know the type of the replicated state.
 pub(crate) type Propose = dyn Fn(Proposal, Instant) -> BoxFuture<'static, Result<Receipt, ProposeError>> + Send + Sync;
 
@@ -51,6 +67,10 @@ pub(crate) fn proposer<R: Replicated + Clone + 'static>(replicated: R) -> Box<Pr
 impl Replicated for Replica {
     fn local_state(&self) -> Arc<Published> {
         Self::local_state(self)
+    }
+
+    fn member_ids(&self) -> Vec<NodeId> {
+        self.members().into_keys().collect()
     }
 
     fn leading_term(&self) -> Option<u64> {

@@ -72,7 +72,7 @@ fn is_refused(result: Result<(), ApiError>, message: &str) {
 async fn the_authority_of_nodes_changes_in_steps_that_leave_no_node_behind() {
     let world = world();
     let [first, second, third, clients] = ["one", "two", "three", "clients"].map(authority);
-    is_refused(set(&world, &first).await, "has not signed the certificates that all nodes have");
+    is_refused(set(&world, &first).await, "Node 3 has not reported its certificates yet");
     report(&world, &first, 0, &clients);
     is_refused(set(&world, &second).await, "has not signed the certificates that all nodes have");
     set(&world, &first).await.unwrap();
@@ -106,4 +106,21 @@ async fn clients_keep_an_authority_and_it_is_none_of_the_cluster() {
     set_client(&world, &new, true).await.unwrap();
     set_client(&world, &old, false).await.unwrap();
     is_refused(set_client(&world, &new, false).await, "Node 3 would trust no authority of clients any more");
+}
+
+#[tokio::test]
+async fn no_ca_is_dropped_before_the_nodes_have_reported() {
+    // As in a cluster's first second, the state knows no node.
+    let world = World::new();
+    let [first, second, clients] = ["one", "two", "clients"].map(authority);
+    for ca in [&first, &second] {
+        let (certificate, key) = ca.to_pem();
+        let private_key = bytes(key.expose_secret());
+        let input = SetAuthorityInput { authority: text("server"), certificate: text(certificate), private_key };
+        world.write::<SetAuthority>(input).await.unwrap();
+    }
+    let dropped = world.write::<DropAuthority>(DropAuthorityInput { authority: text("server") }).await;
+    is_refused(dropped, "No node has reported its certificates yet");
+    is_refused(set_client(&world, &clients, false).await, "No node has reported its certificates yet");
+    is_refused(set(&world, &first).await, "No node has reported its certificates yet");
 }
