@@ -134,7 +134,7 @@ impl Replica {
         self.inner.upgrade_status().await
     }
 
-    /// Raises the level to the newest one that a member knows, now.
+    /// Raises the level to the newest one that a member knows, now, and lifts a hold.
     ///
     /// # Errors
     /// [`UpgradeError::NotAllowed`] names a member that does not know it, or does not answer.
@@ -143,6 +143,10 @@ impl Replica {
         loop {
             let status = self.inner.current_levels(deadline).await?;
             let newest = status.newest();
+            if status.level == newest && status.held {
+                self.inner.set_level(SetLevel { from: newest, to: newest, held: false }, deadline).await?;
+                continue;
+            }
             if status.level == newest {
                 return Ok(self.inner.noted_everywhere(newest).await);
             }
@@ -193,6 +197,7 @@ impl Replica {
         }
         status.must_all_know(lower)?;
         if status.level == from {
+            self.inner.publisher.current().state.must_allow_downgrade(lower).map_err(UpgradeError::Refused)?;
             self.inner.set_level(SetLevel { from, to: lower, held: true }, deadline).await?;
         }
         let fallen = self.inner.current_levels(deadline).await?;

@@ -10,13 +10,13 @@
 use std::fmt;
 use std::sync::Arc;
 
-use types::{ApiError, ErrorCode};
+use types::{ApiError, ErrorCode, Namespace};
 
 use crate::command::Command;
 use crate::outcome::{Applied, Outcome, Refusal};
-use crate::record::RecordKey;
+use crate::record::{RecordKey, RecordKind};
 use crate::state::State;
-use crate::table::{Check, Stored, ensure};
+use crate::table::{Check, Stored, Table, ensure};
 
 /// Releases after its own that know a level.
 const LATER_RELEASES: u32 = 2;
@@ -201,6 +201,46 @@ impl State {
         Err(ApiError::new(ErrorCode::InvalidRequest, message).into())
     }
 
+    /// Checks before a downgrade is proposed that no record needs a level above `to`.
+    ///
+    /// # Errors
+    /// Lists the objects to remove, by the names that users know.
+    pub fn must_allow_downgrade(&self, to: Level) -> Result<(), ApiError> {
+        let above = self.records_above(to);
+        let describe = |key: &RecordKey| self.describe(key).unwrap_or_else(|| name_of(key));
+        if above.is_empty() { Ok(()) } else { Err(needed_by(self.level(), &above, describe)) }
+    }
+
+    /// The user-facing name of a record that can block a downgrade.
+    fn describe(&self, key: &RecordKey) -> Option<String> {
+        fn find<R: Stored>(table: &Table<R>, number: u64) -> Option<&Arc<R>> {
+            table.values().find(|record| record.number() == number)
+        }
+        let named = |kind: &str, name: &str, home: &Namespace| {
+            format!("{kind} {name:?} (account {}, {})", home.account, home.region)
+        };
+        let monitoring = &self.monitoring;
+        match key.kind {
+            RecordKind::Alarm => find(&monitoring.alarms, key.id).map(|it| named("alarm", &it.name, &it.home)),
+            RecordKind::Topic => find(&monitoring.topics, key.id).map(|it| named("topic", &it.name, &it.home)),
+            RecordKind::MetricFilter => {
+                find(&monitoring.filters, key.id).map(|it| named("metric filter", &it.name, &it.home))
+            }
+            RecordKind::LoginProfile => {
+                let user = self.identities.users.get(&find(&self.sign_ins.profiles, key.id)?.user)?;
+                Some(format!("the console password of user {} (account {})", user.name, user.account))
+            }
+            RecordKind::Authority => {
+                find(&self.authorities, key.id).map(|it| format!("the rotated {} CA", it.role.name()))
+            }
+            RecordKind::ClientAuthorities => Some("the client CAs that were added or removed".to_owned()),
+            RecordKind::BackupSchedule => Some("the backup schedule".to_owned()),
+            RecordKind::BackupProgress => Some("the status of scheduled backups".to_owned()),
+            RecordKind::Founding => Some("the record of the last restore".to_owned()),
+            _ => None,
+        }
+    }
+
     pub(crate) fn set_level(&mut self, command: &SetLevel) -> Outcome {
         let SetLevel { from, to, held } = *command;
         let is_a_step = to == from || to == from.next() || Some(to) == from.before();
@@ -210,7 +250,8 @@ impl State {
         if to < from {
             let above = self.records_above(to);
             if !above.is_empty() {
-                return Err(needed_by(from, &above).into());
+                // The outcome is replicated, so this text must not differ from that of older releases.
+                return Err(needed_by(from, &above, name_of).into());
             }
             // Outcomes may have forms that the lower level lacks.
             self.proposals.forget_all();
@@ -233,8 +274,8 @@ impl State {
 }
 
 /// The refusal of a lower level, with the records that are in its way.
-fn needed_by(level: Level, records: &[RecordKey]) -> ApiError {
-    let mut names: Vec<String> = records.iter().take(NAMED_RECORDS).map(name_of).collect();
+fn needed_by(level: Level, records: &[RecordKey], name: impl Fn(&RecordKey) -> String) -> ApiError {
+    let mut names: Vec<String> = records.iter().take(NAMED_RECORDS).map(name).collect();
     if records.len() > NAMED_RECORDS {
         names.push(format!("{} more", records.len() - NAMED_RECORDS));
     }
@@ -269,7 +310,6 @@ impl Stored for Upgrade {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::record::RecordKind;
 
     const OWN: Release = Release { major: 0, minor: 9 };
 
@@ -301,9 +341,9 @@ mod tests {
     fn records_have_names_for_people() {
         let key = |kind, id| RecordKey { kind, id, part: 0 };
         let above = vec![key(RecordKind::RotationJob, 7), key(RecordKind::Keyring, 0)];
-        let refusal = needed_by(Level(2), &above);
+        let refusal = needed_by(Level(2), &above, name_of);
         assert!(refusal.message.ends_with("while these are there: rotation job 7, keyring."), "{}", refusal.message);
         let many: Vec<_> = (1..=12).map(|id| key(RecordKind::Grant, id)).collect();
-        assert!(needed_by(Level(2), &many).message.ends_with("grant 10, 2 more."));
+        assert!(needed_by(Level(2), &many, name_of).message.ends_with("grant 10, 2 more."));
     }
 }

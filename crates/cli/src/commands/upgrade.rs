@@ -93,10 +93,12 @@ fn write_status(out: &mut dyn Write, status: &UpgradeStatus) -> io::Result<()> {
     match (next(status), status.rises_in) {
         (Some(id), _) => write!(out, ". Next: node {id}")?,
         (None, Some(left)) => write!(out, ". Level {above} comes within {} h", left.as_secs().div_ceil(3_600).max(1))?,
-        (None, None) if status.held && newest(status) > status.level => {
-            write!(out, ". Held: level {above} comes with `conclave cluster upgrade finalize`")?;
-        }
         (None, None) => {}
+    }
+    if status.held && newest(status) > status.level {
+        write!(out, ". Held: level {above} comes with `conclave cluster upgrade finalize`")?;
+    } else if status.held {
+        write!(out, ". Held: the level stays after an upgrade, until `conclave cluster upgrade finalize`")?;
     }
     writeln!(out)?;
     with_files_above(status).try_for_each(|id| {
@@ -182,5 +184,14 @@ mod tests {
             said(&reverted)
                 .ends_with("\nnode 1 still has files of level 3: give `conclave cluster upgrade revert` again\n")
         );
+    }
+
+    #[test]
+    fn hold_is_shown_before_and_during_an_upgrade() {
+        for first in [node(1, "0.9", 1, 3), node(1, "0.10", 2, 4)] {
+            let status =
+                UpgradeStatus { level: 3, held: true, rises_in: None, nodes: vec![first, node(2, "0.9", 1, 3)] };
+            assert!(said(&status).contains(". Held: "), "{}", said(&status));
+        }
     }
 }

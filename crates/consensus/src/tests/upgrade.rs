@@ -65,6 +65,9 @@ async fn the_level_rises_when_all_can_and_falls_until_the_old_program_starts_aga
     let held = cluster.node(2).hold_upgrade().await.unwrap();
     assert!(held.held && held.level == SECOND);
     assert_eq!(cluster.node(2).finalize_upgrade().await.unwrap().level, Level::NEWEST);
+    // A hold also ends when there is no higher level to raise the cluster to.
+    assert!(cluster.node(2).hold_upgrade().await.unwrap().held);
+    assert!(!cluster.node(2).finalize_upgrade().await.unwrap().held);
     assert_eq!(cluster.node(2).revert_upgrade(Level::NEWEST).await.unwrap().level, SECOND);
 
     // The old program finds the level before anything else, and no such node is added.

@@ -117,6 +117,8 @@ fn a_fall_of_the_level_takes_first_authorities_and_reports_along_and_nothing_els
     set(&mut node, vec![new(1)]).unwrap();
     set(&mut node, vec![new(2)]).unwrap();
     assert!(refused(&fall(&mut node)).1.contains("while these are there: authority 1"));
+    let named = node.state.must_allow_downgrade(Level::FIRST).unwrap_err().message;
+    assert!(named.ends_with("while these are there: the rotated node CA."), "{named}");
 }
 
 #[test]
