@@ -3,8 +3,10 @@
 mod json;
 mod jwks;
 mod lookalikes;
+mod pem;
 mod policy;
 mod text;
+mod token;
 mod toml_file;
 
 use std::fs::{self, DirBuilder, File, OpenOptions};
@@ -15,9 +17,12 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 
 pub(crate) use jwks::read_jwks;
+pub use pem::read_certificates;
+pub(crate) use pem::{read_key_pair, read_private_key};
 pub(crate) use policy::{policy_of, read_policy};
 pub use text::read_text;
-pub(crate) use text::{decode, read_text_from};
+pub(crate) use text::read_text_from;
+pub(crate) use token::read_token;
 pub use toml_file::parse_toml;
 
 /// The access to a file by other users of the machine.

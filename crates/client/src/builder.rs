@@ -1,11 +1,12 @@
 //! The configuration of a client.
 
 use std::ffi::OsString;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use std::{fmt, io};
 
+use types::pem::PemError;
 use types::{Consistency, Region};
 use zeroize::Zeroizing;
 
@@ -81,6 +82,39 @@ pub enum ConfigError {
         /// The file.
         path: PathBuf,
     },
+    /// A text or file that is damaged, or in another format than expected.
+    #[error("the {what}{} cannot be used: {cause}", in_file(path.as_deref()))]
+    Malformed {
+        /// The expected content.
+        what: &'static str,
+        /// The file, if it was given as one.
+        path: Option<PathBuf>,
+        /// The problem with the content.
+        cause: PemError,
+    },
+    /// A file whose content TLS rejects, such as a key of an unsupported type.
+    #[error("the {what} in {path} is damaged or of an unsupported type")]
+    Rejected {
+        /// The expected content.
+        what: &'static str,
+        /// The file.
+        path: PathBuf,
+        /// The error of TLS.
+        #[source]
+        source: rustls::Error,
+    },
+    /// The private key belongs to a certificate other than the first one of the chain.
+    #[error(
+        "the certificate chain{} is in the wrong order: the private key belongs to certificate {position}. Put that one \
+         first, followed by its CAs",
+        in_file(path.as_deref())
+    )]
+    ChainOrder {
+        /// The file of the chain, if it was given as one.
+        path: Option<PathBuf>,
+        /// The position of the key's certificate, counted from 1.
+        position: usize,
+    },
     /// The CA cannot be used.
     #[error("the CA cannot be used")]
     Authority(#[source] rustls::Error),
@@ -116,6 +150,10 @@ pub enum ConfigError {
     /// A region that is none.
     #[error("{0:?} is not a region")]
     Region(String),
+}
+
+fn in_file(path: Option<&Path>) -> String {
+    path.map(|path| format!(" in {}", path.display())).unwrap_or_default()
 }
 
 /// Builds a [`Client`]. Endpoints, CA, and a certificate or an access key are needed.
@@ -404,6 +442,18 @@ mod tests {
         environment.file(KEY, &KeyPair::generate().unwrap().serialize_pem());
         let error = environment.error();
         assert!(error.contains("is not that of the client certificate in "), "{error}");
+
+        let mut environment = Environment::good();
+        let key = fs::read_to_string(&environment.variables[KEY]).unwrap();
+        environment.file(KEY, &key.replace("PRIVATE", "ENCRYPTED PRIVATE"));
+        let error = environment.error();
+        assert!(error.contains("CONCLAVE_KEY cannot be used: line 1 starts an encrypted private key"), "{error}");
+
+        let (mut environment, other) = (Environment::good(), Environment::good());
+        let chain = [&other, &environment].map(|it| fs::read_to_string(&it.variables[CERTIFICATE]).unwrap());
+        environment.file(CERTIFICATE, &format!("{}\u{feff}{}", chain[0], chain[1]));
+        let error = environment.error();
+        assert!(error.contains("CONCLAVE_CERT is in the wrong order") && error.contains("certificate 2"), "{error}");
 
         let error = Client::builder().identity_files("/nowhere/client.pem", "/nowhere/client.key").unwrap_err();
         assert_eq!(error.to_string(), "the file /nowhere/client.pem cannot be read");

@@ -110,6 +110,7 @@ pub use secrets::{
     ListSecretVersionIds, ListSecrets, PutSecretValue, Secret, SecretDescription, SecretPage, SecretVersion,
     UpdateSecret, UpdateSecretVersionStage, UpdatedSecret, VersionDescription, VersionPage,
 };
+pub use types::pem::PemError;
 pub use types::{Consistency, ErrorCode};
 pub use value::SecretValue;
 pub use watch::{Watch, WatchEvent, WatchPosition, WatchSecrets, WatchedSecret};

@@ -15,8 +15,10 @@ use std::{fs, io};
 use jiff::Timestamp;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::sign::CertifiedKey;
 use rustls::{ClientConfig, InconsistentKeys, RootCertStore, version};
 use tokio_rustls::TlsConnector;
+use types::pem::{self, PemError};
 use zeroize::Zeroizing;
 
 use crate::builder::ConfigError;
@@ -59,12 +61,32 @@ impl Pem {
     }
 
     fn certificates(&self) -> Result<Vec<CertificateDer<'static>>, ConfigError> {
-        let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&self.text).collect();
-        certificates.ok().filter(|certificates| !certificates.is_empty()).ok_or_else(|| self.is_not_pem())
+        let blocks = pem::certificates(&self.text).map_err(|cause| self.malformed(cause))?;
+        if let Some(cause) = pem::skipped_certificates(&self.text) {
+            tracing::warn!(file = ?self.file, %cause, "a part of the {} is ignored", self.name);
+        }
+        let decode = |block: &String| CertificateDer::from_pem_slice(block.as_bytes()).map_err(|_| self.is_not_pem());
+        blocks.iter().map(decode).collect()
     }
 
     fn private_key(&self) -> Result<PrivateKeyDer<'static>, ConfigError> {
-        PrivateKeyDer::from_pem_slice(&self.text).map_err(|_| self.is_not_pem())
+        let block = pem::private_key(&self.text).map_err(|cause| self.malformed(cause))?;
+        PrivateKeyDer::from_pem_slice(block.as_bytes()).map_err(|_| self.is_not_pem())
+    }
+
+    fn malformed(&self, cause: PemError) -> ConfigError {
+        match cause {
+            PemError::Empty | PemError::NoBlock => self.is_not_pem(),
+            _ => ConfigError::Malformed { what: self.name, path: self.file.as_deref().map(Path::to_owned), cause },
+        }
+    }
+
+    /// The error for content that TLS rejects. `of_text` applies if there is no file to name.
+    fn rejected(&self, source: rustls::Error, of_text: fn(rustls::Error) -> ConfigError) -> ConfigError {
+        match &self.file {
+            Some(file) => ConfigError::Rejected { what: self.name, path: file.to_path_buf(), source },
+            None => of_text(source),
+        }
     }
 
     fn is_not_pem(&self) -> ConfigError {
@@ -106,10 +128,10 @@ impl Pems {
     fn configure(self) -> Result<Identity, ConfigError> {
         let mut roots = RootCertStore::empty();
         for certificate in self.ca.certificates()? {
-            roots.add(certificate).map_err(ConfigError::Authority)?;
+            roots.add(certificate).map_err(|error| self.ca.rejected(error, ConfigError::Authority))?;
         }
         let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
-        let config = ClientConfig::builder_with_provider(provider)
+        let config = ClientConfig::builder_with_provider(provider.clone())
             .with_protocol_versions(&[&version::TLS13])
             .map_err(ConfigError::Identity)?
             .with_root_certificates(roots);
@@ -117,6 +139,15 @@ impl Pems {
             Some((certificate, key)) => {
                 let chain = certificate.certificates()?;
                 let leaf = chain.first().and_then(|leaf| Leaf::read(leaf, certificate.file.clone()));
+                let signer = provider.key_provider.load_private_key(key.private_key()?);
+                let signer = signer.map_err(|error| key.rejected(error, ConfigError::Identity))?;
+                let has_key = |certificate: &CertificateDer<'static>| {
+                    CertifiedKey::new(vec![certificate.clone()], signer.clone()).keys_match().is_ok()
+                };
+                if let Some(index @ 1..) = chain.iter().position(has_key) {
+                    let path = certificate.file.as_deref().map(Path::to_owned);
+                    return Err(ConfigError::ChainOrder { path, position: index + 1 });
+                }
                 let config = config.with_client_auth_cert(chain, key.private_key()?);
                 (config.map_err(|error| do_not_fit(certificate, leaf.as_ref(), key, error))?, leaf)
             }
@@ -137,6 +168,7 @@ fn do_not_fit(certificate: &Pem, leaf: Option<&Leaf>, key: &Pem, error: rustls::
                 key: key.to_path_buf(),
             }
         }
+        (.., error @ rustls::Error::InvalidCertificate(_)) => certificate.rejected(error, ConfigError::Identity),
         (.., error) => ConfigError::Identity(error),
     }
 }

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use hkdf::Hkdf;
 use rustix::fs::{FileType, Mode, OFlags};
 use sha2::Sha256;
+use types::text::{self, NotText};
 use zeroize::Zeroizing;
 
 use crate::committed::{self, KeyKind, SealingKey};
@@ -16,8 +17,9 @@ use crate::memory::LockedKey;
 use crate::provider::{ProviderError, ProviderKind, RootKey, RootKeyProvider, Unattended};
 use crate::random;
 
-/// A byte-order mark, the 64 digits and a line end; one more byte tells that a file is longer.
-const READ_BYTES: usize = 3 + 64 + 2 + 1;
+/// The size limit of a keyfile: enough for the digits in UTF-16, with whitespace around them.
+const MAX_FILE_BYTES: usize = 1024;
+const KEY_DIGITS: usize = 64;
 /// Bytes of the fingerprint in the provider's id.
 const ID_BYTES: usize = 8;
 
@@ -32,7 +34,7 @@ pub(crate) enum Rule {
     Credential,
 }
 
-/// A root-key provider whose key is the content of a file: 32 bytes, or 64 hexadecimal digits and a line end.
+/// A root-key provider whose key is the content of a file: 32 bytes, or 64 hexadecimal digits as text.
 ///
 /// The file is read anew at each use and its key kept no longer. It must be a regular file, no link, owned by
 /// the effective user of the process, without any permission for group or others.
@@ -143,7 +145,7 @@ fn fingerprint(key: &LockedKey) -> String {
 
 fn read_key(path: &Path, rule: Rule) -> Result<LockedKey, ProviderError> {
     let mut file = open_checked(path, rule)?;
-    let mut buffer = Zeroizing::new([0; READ_BYTES]);
+    let mut buffer = Zeroizing::new([0; MAX_FILE_BYTES + 1]);
     let mut filled = 0;
     loop {
         match file.read(&mut buffer[filled..]) {
@@ -153,18 +155,32 @@ fn read_key(path: &Path, rule: Rule) -> Result<LockedKey, ProviderError> {
             Err(error) => return Err(io_error("read", path)(error)),
         }
     }
-    parse_key(&buffer[..filled]).ok_or_else(|| ProviderError::Malformed { path: path.to_owned() })
+    parse_key(&buffer[..filled]).map_err(|why| ProviderError::Malformed { path: path.to_owned(), why })
 }
 
-fn parse_key(content: &[u8]) -> Option<LockedKey> {
+/// Parses a keyfile. The error describes the content without quoting it.
+fn parse_key(content: &[u8]) -> Result<LockedKey, String> {
     if let Ok(raw) = content.try_into() {
-        return Some(LockedKey::copy_from(raw));
+        return Ok(LockedKey::copy_from(raw));
     }
-    // Windows's editors save text with a byte-order mark.
-    let digits = content.strip_prefix(b"\xef\xbb\xbf").unwrap_or(content);
-    let digits = digits.strip_suffix(b"\n").unwrap_or(digits);
-    let digits = digits.strip_suffix(b"\r").unwrap_or(digits);
-    LockedKey::born(|key| hex::decode_to_slice(digits, key)).ok()
+    if content.len() > MAX_FILE_BYTES {
+        return Err(format!("it has more than {MAX_FILE_BYTES} bytes"));
+    }
+    let text = Zeroizing::new(text::decode(content.to_vec()).map_err(|error| match error {
+        NotText::Nul(_) if content.len() >= 2 * KEY_DIGITS => error.to_string(),
+        _ => format!("it has {} bytes that are not text", content.len()),
+    })?);
+    let digits = text.trim();
+    if digits.is_empty() {
+        return Err("it is empty".to_owned());
+    }
+    if digits.contains(['\n', '\r']) {
+        return Err("it has several lines".to_owned());
+    }
+    if let Some(index) = digits.chars().position(|c| !c.is_ascii_hexdigit()) {
+        return Err(format!("character {} is not a hexadecimal digit", index + 1));
+    }
+    LockedKey::born(|key| hex::decode_to_slice(digits, key)).map_err(|_| format!("it has {} digits", digits.len()))
 }
 
 /// Opens the file and checks what was opened, not what the path names a moment later.
@@ -224,6 +240,8 @@ mod tests {
             ("line", format!("{digits}\n").into_bytes()),
             ("crlf", format!("{}\r\n", digits.to_uppercase()).into_bytes()),
             ("mark", format!("\u{feff}{digits}\r\n").into_bytes()),
+            ("spaces", format!("\n {digits} \r\n\r\n").into_bytes()),
+            ("utf-16", format!("\u{feff}{digits}\r\n").encode_utf16().flat_map(u16::to_le_bytes).collect()),
         ] {
             let path = dir.path().join(name);
             put(&path, &content, 0o400);
@@ -343,5 +361,25 @@ mod tests {
         assert!(matches!(keyfile.health(), Err(ProviderError::Changed { .. })));
         put(&path, &[7; 32], 0o644);
         assert!(matches!(keyfile.health(), Err(ProviderError::Unsafe { .. })));
+    }
+
+    #[test]
+    fn malformed_keyfile_is_reported_with_the_cause() {
+        let digits = "a".repeat(KEY_DIGITS);
+        for (content, cause) in [
+            (b"\r\n".to_vec(), "it is empty"),
+            (digits[1..].into(), "it has 63 digits"),
+            (format!("\"{digits}\"").into(), "character 1 is not a hexadecimal digit"),
+            (format!("# root key\n{digits}").into(), "it has several lines"),
+            (vec![0xa5; 33], "it has 33 bytes that are not text"),
+        ] {
+            assert_eq!(parse_key(&content).err().as_deref(), Some(cause));
+        }
+    }
+
+    #[test]
+    fn raw_key_is_never_trimmed() {
+        let raw = [b"\n ".as_slice(), &[7; 28], b" \n"].concat();
+        assert_eq!(parse_key(&raw).unwrap().expose_secret().as_slice(), raw);
     }
 }

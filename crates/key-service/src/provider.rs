@@ -156,10 +156,12 @@ pub enum ProviderError {
         why: &'static str,
     },
     /// A file that holds no key.
-    #[error("{} holds no key: it must have 32 bytes, or 64 hexadecimal digits as ASCII or UTF-8 text", path.display())]
+    #[error("{} holds no key: {why}. A keyfile has 32 raw bytes or 64 hexadecimal digits", path.display())]
     Malformed {
         /// The file.
         path: PathBuf,
+        /// The problem with the content. It never quotes the content.
+        why: String,
     },
     /// The key is another one than when the provider was opened.
     #[error("{} holds another key than before", path.display())]

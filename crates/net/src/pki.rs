@@ -15,6 +15,7 @@ use rcgen::{
 };
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, DnsName};
+use types::pem::PemError;
 use types::{ClusterId, NodeId};
 use x509_parser::prelude::{FromDer, GeneralName, X509Certificate};
 use zeroize::Zeroizing;
@@ -34,10 +35,6 @@ pub const CLOCK_SLACK: Duration = Duration::from_secs(3_600);
 const SERIAL_BYTES: usize = 16;
 /// Characters of a common name (RFC 5280, `ub-common-name`).
 const COMMON_NAME_CHARS: usize = 64;
-/// The lines around a certificate (RFC 7468), and the characters of a line between them.
-const BEGIN: &str = "-----BEGIN CERTIFICATE-----";
-const END: &str = "-----END CERTIFICATE-----";
-const LINE_CHARS: usize = 64;
 
 /// A certificate that could not be issued, or an authority that could not be read.
 #[derive(Debug, thiserror::Error)]
@@ -54,8 +51,14 @@ pub enum PkiError {
     /// The URI does not name a client.
     #[error("the client's URI is refused")]
     ClientUri(#[source] IdentityError),
-    /// The text holds no certificate.
-    #[error("the authority's certificate cannot be read")]
+    /// The text has no usable PEM certificate.
+    #[error("the certificate cannot be read: {0}")]
+    CertificatePem(PemError),
+    /// The text has no usable PEM private key.
+    #[error("the private key cannot be read: {0}")]
+    KeyPem(PemError),
+    /// A PEM block does not hold a valid certificate.
+    #[error("a certificate is damaged: it is not valid X.509")]
     Certificate,
     /// The certificate may not sign others.
     #[error("the certificate is not that of a certificate authority")]
@@ -64,7 +67,7 @@ pub enum PkiError {
     #[error("the authority may not vouch for another one")]
     NoVoucher,
     /// The text holds no key that can sign. The parser's error is not kept, because it can quote the input.
-    #[error("the authority's private key cannot be read")]
+    #[error("the CA's private key is damaged or of an unsupported type")]
     Key,
     /// The key is not the certificate's.
     #[error("the private key does not belong to the certificate")]
@@ -110,39 +113,45 @@ pub struct Issued {
 /// Times in which the certificates in `pem` are valid, in their order.
 ///
 /// # Errors
-/// [`PkiError::Certificate`] when there is none, or one cannot be read.
+/// [`PkiError`] when there is none, or one cannot be read.
 pub fn validities(pem: &str) -> Result<Vec<RangeInclusive<SystemTime>>, PkiError> {
-    let certificates = CertificateDer::pem_slice_iter(pem.as_bytes());
-    let validities = certificates.map(|certificate| validity(&certificate.ok()?)).collect::<Option<Vec<_>>>();
-    validities.filter(|validities| !validities.is_empty()).ok_or(PkiError::Certificate)
+    decode_all(pem)?.iter().map(|certificate| validity(certificate).ok_or(PkiError::Certificate)).collect()
 }
 
 /// The certificates in `pem`, each by itself and in the one form that equal certificates have.
 ///
 /// # Errors
-/// [`PkiError::Certificate`] when there is none, or one cannot be read.
+/// [`PkiError`] when there is none, or one cannot be read.
 pub fn certificates(pem: &str) -> Result<Vec<String>, PkiError> {
-    let mut certificates = Vec::new();
-    let mut rest = pem;
-    while let Some((_, behind)) = rest.split_once(BEGIN) {
-        let (body, after) = behind.split_once(END).ok_or(PkiError::Certificate)?;
-        let body: Vec<char> = body.chars().filter(|c| !c.is_whitespace()).collect();
-        let lines = body.chunks(LINE_CHARS).map(|line| line.iter().collect::<String>() + "\n");
-        let certificate = format!("{BEGIN}\n{}{END}\n", lines.collect::<String>());
-        let der = CertificateDer::from_pem_slice(certificate.as_bytes()).map_err(|_| PkiError::Certificate)?;
-        X509Certificate::from_der(&der).map_err(|_| PkiError::Certificate)?;
-        certificates.push(certificate);
-        rest = after;
+    let certificates = blocks(pem)?;
+    for certificate in &certificates {
+        X509Certificate::from_der(&decode(certificate)?).map_err(|_| PkiError::Certificate)?;
     }
-    if certificates.is_empty() { Err(PkiError::Certificate) } else { Ok(certificates) }
+    Ok(certificates)
+}
+
+fn blocks(pem: &str) -> Result<Vec<String>, PkiError> {
+    types::pem::certificates(pem.as_bytes()).map_err(PkiError::CertificatePem)
+}
+
+fn decode(block: &str) -> Result<CertificateDer<'static>, PkiError> {
+    CertificateDer::from_pem_slice(block.as_bytes()).map_err(|_| PkiError::Certificate)
+}
+
+fn decode_all(pem: &str) -> Result<Vec<CertificateDer<'static>>, PkiError> {
+    blocks(pem)?.iter().map(|block| decode(block)).collect()
+}
+
+fn decode_first(pem: &str) -> Result<CertificateDer<'static>, PkiError> {
+    decode(blocks(pem)?.first().ok_or(PkiError::Certificate)?)
 }
 
 /// The host names and IP addresses in the first certificate of `pem`.
 ///
 /// # Errors
-/// [`PkiError::Certificate`] when it cannot be read.
+/// [`PkiError`] when it cannot be read.
 pub fn hosts(pem: &str) -> Result<Vec<String>, PkiError> {
-    let der = CertificateDer::from_pem_slice(pem.as_bytes()).map_err(|_| PkiError::Certificate)?;
+    let der = decode_first(pem)?;
     let (_, certificate) = X509Certificate::from_der(&der).map_err(|_| PkiError::Certificate)?;
     let names = certificate.subject_alternative_name().map_err(|_| PkiError::Certificate)?;
     let host = |name: &GeneralName<'_>| match name {
@@ -160,10 +169,10 @@ fn address(octets: &[u8]) -> Option<IpAddr> {
 
 /// Returns whether the key of one of the authorities in `authorities` has signed the first certificate of `pem`.
 pub fn is_signed_by(pem: &str, authorities: &str) -> bool {
-    let Ok(leaf) = CertificateDer::from_pem_slice(pem.as_bytes()) else { return false };
+    let Ok(leaf) = decode_first(pem) else { return false };
     let Ok((_, leaf)) = X509Certificate::from_der(&leaf) else { return false };
-    CertificateDer::pem_slice_iter(authorities.as_bytes()).flatten().any(|authority| {
-        let authority = X509Certificate::from_der(&authority);
+    decode_all(authorities).unwrap_or_default().iter().any(|authority| {
+        let authority = X509Certificate::from_der(authority);
         authority.is_ok_and(|(_, authority)| leaf.verify_signature(Some(authority.public_key())).is_ok())
     })
 }
@@ -173,7 +182,7 @@ pub fn is_signed_by(pem: &str, authorities: &str) -> bool {
 /// # Errors
 /// [`PkiError::NotAnAuthority`], or that it cannot be read.
 pub fn must_be_authority(pem: &str) -> Result<(), PkiError> {
-    let der = CertificateDer::from_pem_slice(pem.as_bytes()).map_err(|_| PkiError::Certificate)?;
+    let der = decode_first(pem)?;
     let (_, certificate) = X509Certificate::from_der(&der).map_err(|_| PkiError::Certificate)?;
     if certificate.is_ca() { Ok(()) } else { Err(PkiError::NotAnAuthority) }
 }
@@ -181,9 +190,9 @@ pub fn must_be_authority(pem: &str) -> Result<(), PkiError> {
 /// Returns whether the path length of the first certificate in `pem` allows an intermediate CA below it.
 ///
 /// # Errors
-/// [`PkiError::Certificate`] if it cannot be read.
+/// [`PkiError`] if it cannot be read.
 pub fn may_sign_authorities(pem: &str) -> Result<bool, PkiError> {
-    let der = CertificateDer::from_pem_slice(pem.as_bytes()).map_err(|_| PkiError::Certificate)?;
+    let der = decode_first(pem)?;
     let (_, certificate) = X509Certificate::from_der(&der).map_err(|_| PkiError::Certificate)?;
     let constraints = certificate.basic_constraints().map_err(|_| PkiError::Certificate)?;
     Ok(constraints.is_none_or(|constraints| constraints.value.path_len_constraint != Some(0)))
@@ -192,7 +201,7 @@ pub fn may_sign_authorities(pem: &str) -> Result<bool, PkiError> {
 /// Returns whether the first certificate in `pem` may stand behind clients. That of an authority for servers alone may
 /// not, and TLS does not look at the usages of authorities that it trusts.
 pub fn may_sign_clients(pem: &str) -> bool {
-    let Ok(der) = CertificateDer::from_pem_slice(pem.as_bytes()) else { return false };
+    let Ok(der) = decode_first(pem) else { return false };
     let Ok((_, certificate)) = X509Certificate::from_der(&der) else { return false };
     let usages = certificate.extended_key_usage();
     usages.is_ok_and(|usages| usages.is_none_or(|usages| usages.value.any || usages.value.client_auth))
@@ -200,18 +209,26 @@ pub fn may_sign_clients(pem: &str) -> bool {
 
 /// SHA-256 of the public key of the first certificate in `pem`, by which peers pin it; `None` if it cannot be read.
 pub fn key_digest(pem: &str) -> Option<KeyDigest> {
-    peering::key_digest(&CertificateDer::from_pem_slice(pem.as_bytes()).ok()?)
+    peering::key_digest(&decode_first(pem).ok()?)
 }
 
 /// Returns the SHA-256 fingerprint, in hexadecimal, and the subject of each readable certificate in `pem`.
 pub fn fingerprints_and_subjects(pem: &str) -> Vec<(String, String)> {
     let describe = |pem: &String| {
-        let der = CertificateDer::from_pem_slice(pem.as_bytes()).ok()?;
+        let der = decode_first(pem).ok()?;
         let (_, certificate) = X509Certificate::from_der(&der).ok()?;
         let digest = aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, &der);
         Some((digest.as_ref().iter().map(|byte| format!("{byte:02x}")).collect(), certificate.subject().to_string()))
     };
     certificates(pem).unwrap_or_default().iter().filter_map(describe).collect()
+}
+
+/// Names the first certificate in `pem` for a message, by its subject and the start of its fingerprint.
+pub fn describe(pem: &str) -> String {
+    match fingerprints_and_subjects(pem).first() {
+        Some((fingerprint, subject)) => format!("\"{subject}\" (SHA-256 {fingerprint:.16})"),
+        None => "an unreadable certificate".to_owned(),
+    }
 }
 
 /// Returns whether the first certificates of two texts are of one key.
@@ -282,7 +299,8 @@ impl CertificateAuthority {
     /// # Errors
     /// [`PkiError`] when either cannot be read, the certificate may not sign, or the key is of another one.
     pub fn from_pem(certificate: &str, key: PrivateKeyPem) -> Result<Self, PkiError> {
-        let der = CertificateDer::from_pem_slice(certificate.as_bytes()).map_err(|_| PkiError::Certificate)?;
+        let der = decode_first(certificate)?;
+        let key = PrivateKeyPem(types::pem::private_key(key.expose_secret().as_bytes()).map_err(PkiError::KeyPem)?);
         let pair = Zeroizing::new(KeyPair::from_pem(key.expose_secret()).map_err(|_| PkiError::Key)?);
         let (_, parsed) = X509Certificate::from_der(&der).map_err(|_| PkiError::Certificate)?;
         if !parsed.is_ca() {
@@ -603,7 +621,7 @@ mod tests {
         assert!(matches!(mixed, Err(PkiError::KeyMismatch)));
         let not_ca = CertificateAuthority::from_pem(&leaf.certificate, copy(&leaf.key));
         assert!(matches!(not_ca, Err(PkiError::NotAnAuthority)));
-        assert!(matches!(CertificateAuthority::from_pem("", copy(key)), Err(PkiError::Certificate)));
+        assert!(matches!(CertificateAuthority::from_pem("", copy(key)), Err(PkiError::CertificatePem(_))));
     }
 
     #[test]

@@ -16,17 +16,18 @@ use std::time::{Duration, SystemTime};
 
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::crypto::CryptoProvider;
-use rustls::pki_types::pem::{self, PemObject};
+use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::server::{NoServerSessionStorage, ServerSessionMemoryCache, VerifierBuilderError, WebPkiClientVerifier};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{
-    CertificateError, ClientConfig, ConfigBuilder, DigitallySignedStruct, DistinguishedName, OtherError, RootCertStore,
-    ServerConfig, SignatureScheme, WantsVerifier, version,
+    CertificateError, ClientConfig, ConfigBuilder, DigitallySignedStruct, DistinguishedName, InconsistentKeys,
+    OtherError, RootCertStore, ServerConfig, SignatureScheme, WantsVerifier, version,
 };
 use tokio::sync::watch;
 use types::ClusterId;
+use types::pem::{self, PemError};
 
 use crate::current::Current;
 use crate::expiry::{SessionEnd, Sessions};
@@ -52,24 +53,33 @@ pub(crate) static PROVIDER: LazyLock<Arc<CryptoProvider>> =
 /// A TLS configuration that could not be built.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
-    /// The text holds no PEM certificate.
-    #[error("the {0} holds no certificate")]
-    NoCertificate(&'static str),
-    /// The text is not PEM. The parser's error is not kept as the source, because it quotes the input.
-    #[error("the {what} is not PEM: {cause}")]
+    /// The text is not usable PEM.
+    #[error("the {what} cannot be read: {cause}")]
     Pem {
         /// The expected content.
         what: &'static str,
         /// The problem with the text.
-        cause: &'static str,
+        cause: PemError,
     },
+    /// A PEM block has invalid base64 padding. The decoder's error is not kept, because it quotes the input.
+    #[error("the {0} cannot be read: it is not valid base64")]
+    Base64(&'static str),
+    /// The key belongs to no certificate of the chain.
+    #[error("the private key does not belong to the certificate")]
+    KeyMismatch,
+    /// The key belongs to the certificate at this position, counted from 1, rather than to the first one.
+    #[error(
+        "the certificate chain is in the wrong order: the private key belongs to certificate {0}. Put that one first, \
+         followed by its CAs"
+    )]
+    ChainOrder(usize),
     /// A certificate among the authorities cannot be read.
-    #[error("a certificate authority cannot be used")]
+    #[error("a certificate is damaged or of an unsupported type")]
     Authority(#[source] rustls::Error),
     /// The own certificate names the wrong party.
     #[error("the node's own certificate is refused")]
     OwnCertificate(#[source] IdentityError),
-    /// The key cannot be read or is not the certificate's.
+    /// The certificate or the key is damaged, or of an unsupported type.
     #[error("the certificate and its private key cannot be used")]
     Key(#[source] rustls::Error),
     /// No verifier can be made of the authorities.
@@ -319,31 +329,44 @@ pub(crate) fn roots(pem: &str, what: &'static str) -> Result<RootCertStore, TlsE
     Ok(roots)
 }
 
-fn certificates(pem: &str, what: &'static str) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-    let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem.as_bytes()).collect();
-    let certificates = certificates.map_err(|source| not_pem(what, pem, &source))?;
-    if certificates.is_empty() { Err(TlsError::NoCertificate(what)) } else { Ok(certificates) }
+fn certificates(text: &str, what: &'static str) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+    let blocks = pem::certificates(text.as_bytes()).map_err(|cause| TlsError::Pem { what, cause })?;
+    let decode = |block: &String| CertificateDer::from_pem_slice(block.as_bytes()).map_err(|_| TlsError::Base64(what));
+    blocks.iter().map(decode).collect()
+}
+
+/// Checks that TLS can parse every certificate of a PEM text.
+///
+/// # Errors
+/// [`TlsError`] if there is none, or one is damaged.
+pub fn check_certificates(pem: &str) -> Result<(), TlsError> {
+    roots(pem, "certificate").map(drop)
+}
+
+/// Checks that a PEM certificate chain and a private key can be used together.
+///
+/// # Errors
+/// [`TlsError`] if either cannot be read, or the key does not belong to the first certificate.
+pub fn check_key_pair(certificate: &str, key: &PrivateKeyPem) -> Result<(), TlsError> {
+    certified_key(certificate, key).map(drop)
 }
 
 pub(crate) fn certified_key(certificate: &str, key: &PrivateKeyPem) -> Result<CertifiedKey, TlsError> {
-    let chain = certificates(certificate, "certificate")?;
-    let key = PrivateKeyDer::from_pem_slice(key.expose_secret().as_bytes())
-        .map_err(|source| not_pem("private key", key.expose_secret(), &source))?;
-    CertifiedKey::from_der(chain, key, &PROVIDER).map_err(TlsError::Key)
-}
-
-fn not_pem(what: &'static str, text: &str, error: &pem::Error) -> TlsError {
-    let is_single_line = text.lines().any(|line| line.contains("-----BEGIN") && line.contains("-----END"));
-    let cause = match error {
-        _ if is_single_line => "its line breaks are missing",
-        _ if text.contains("ENCRYPTED") => "it is encrypted",
-        pem::Error::MissingSectionEnd { .. } => "the END line is missing",
-        pem::Error::IllegalSectionStart { .. } => "the BEGIN line is malformed",
-        pem::Error::Base64Decode(_) => "its body is not valid base64",
-        pem::Error::NoItemsFound => "no matching BEGIN line was found",
-        _ => "it cannot be parsed",
-    };
-    TlsError::Pem { what, cause }
+    let (chain, what) = (certificates(certificate, "certificate")?, "private key");
+    let key = pem::private_key(key.expose_secret().as_bytes()).map_err(|cause| TlsError::Pem { what, cause })?;
+    let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).map_err(|_| TlsError::Base64(what))?;
+    let certified = CertifiedKey::new(chain, PROVIDER.key_provider.load_private_key(key).map_err(TlsError::Key)?);
+    match certified.keys_match() {
+        Ok(()) => Ok(certified),
+        Err(rustls::Error::InconsistentKeys(InconsistentKeys::KeyMismatch)) => {
+            let matches = |certificate: &CertificateDer<'static>| {
+                CertifiedKey::new(vec![certificate.clone()], certified.key.clone()).keys_match().is_ok()
+            };
+            let index = certified.cert.iter().position(matches);
+            Err(index.map_or(TlsError::KeyMismatch, |index| TlsError::ChainOrder(index + 1)))
+        }
+        Err(error) => Err(TlsError::Key(error)),
+    }
 }
 
 pub(crate) fn refused(error: IdentityError) -> rustls::Error {
@@ -458,8 +481,26 @@ mod tests {
         let error = PeerDialer::new(roots, &server.certificate, &server.key, CLUSTER).unwrap_err();
         assert!(matches!(error, TlsError::OwnCertificate(IdentityError::NotOneUri)), "{error:?}");
         let error = peer_server_config(roots, &node.certificate, &server.key, CLUSTER).unwrap_err();
-        assert!(matches!(error, TlsError::Key(_)), "{error:?}");
+        assert!(matches!(error, TlsError::KeyMismatch), "{error:?}");
         let error = peer_server_config("", &node.certificate, &node.key, CLUSTER).unwrap_err();
-        assert!(matches!(error, TlsError::NoCertificate("node CA")), "{error:?}");
+        assert!(matches!(error, TlsError::Pem { what: "node CA", cause: PemError::Empty }), "{error:?}");
+    }
+
+    #[test]
+    fn concatenated_bundle_keeps_every_ca() {
+        let [one, two] = ["one", "two"].map(|name| CertificateAuthority::create(name, SystemTime::now()).unwrap());
+        let (one, two) = (one.to_pem().0, two.to_pem().0);
+        for bundle in [format!("{one}\u{feff}{two}"), format!("{}{two}", one.trim_end()), format!("{one}  {two}")] {
+            assert_eq!(roots(&bundle, "CA").unwrap().len(), 2, "{bundle}");
+        }
+    }
+
+    #[test]
+    fn reversed_chain_is_reported_as_such() {
+        let ca = CertificateAuthority::create("servers", SystemTime::now()).unwrap();
+        let server = ca.issue_server(&["localhost".to_owned()], SystemTime::now()).unwrap();
+        check_key_pair(&[&server.certificate, ca.to_pem().0].concat(), &server.key).unwrap();
+        let error = check_key_pair(&[ca.to_pem().0, &server.certificate].concat(), &server.key).unwrap_err();
+        assert!(matches!(error, TlsError::ChainOrder(2)), "{error:?}");
     }
 }

@@ -59,9 +59,10 @@ impl Roots {
     pub(crate) fn read(ca: Option<&str>) -> Result<Self, Invalid> {
         let certificates: Vec<_> = match ca {
             Some(pem) => {
-                let read: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem.as_bytes()).collect();
+                let blocks = types::pem::certificates(pem.as_bytes()).map_err(|_| Invalid::Ca)?.concat();
+                let read: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(blocks.as_bytes()).collect();
                 let read = read.map_err(|_| Invalid::Ca)?;
-                if read.is_empty() || read.iter().any(|one| RootCertStore::empty().add(one.clone()).is_err()) {
+                if read.iter().any(|one| RootCertStore::empty().add(one.clone()).is_err()) {
                     return Err(Invalid::Ca);
                 }
                 read

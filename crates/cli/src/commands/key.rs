@@ -527,17 +527,30 @@ fn metadata_json(key: &KeyMetadata) -> Value {
 
 /// Reads the ciphertext from where the arguments say.
 fn read_ciphertext(args: &CiphertextArgs) -> anyhow::Result<Vec<u8>> {
-    let text = match &args.from_file {
+    let (text, source) = match &args.from_file {
         Some(path) if path.as_os_str() != "-" => {
             let file = File::open(path).with_context(|| format!("cannot open {}", path.display()))?;
-            let text = read_text_from(file, CIPHERTEXT_TEXT_BYTES);
-            text.with_context(|| format!("cannot read the ciphertext from {}", path.display()))?
+            (read_text_from(file, CIPHERTEXT_TEXT_BYTES), path.display().to_string())
         }
-        Some(_) | None => read_text_from(io::stdin().lock(), CIPHERTEXT_TEXT_BYTES)
-            .context("cannot read the ciphertext from stdin")?,
+        Some(_) | None => (read_text_from(io::stdin().lock(), CIPHERTEXT_TEXT_BYTES), "stdin".to_owned()),
     };
-    let dense: Vec<u8> = text.bytes().filter(|byte| !byte.is_ascii_whitespace()).collect();
-    BASE64.decode(dense).map_err(|_| Usage("the ciphertext is not base64".to_owned()).into())
+    let ciphertext = text.and_then(|text| Ok(decode_ciphertext(&text).map_err(Usage)?));
+    ciphertext.with_context(|| format!("cannot read the base64 ciphertext from {source}"))
+}
+
+fn decode_ciphertext(text: &str) -> Result<Vec<u8>, String> {
+    let is_foreign = |c: char| !(c.is_ascii_alphanumeric() || c.is_whitespace() || "+/=".contains(c));
+    let dense: String = text.split_whitespace().collect();
+    if dense.is_empty() {
+        return Err("it is empty".to_owned());
+    }
+    if dense.starts_with(['{', '"']) {
+        return Err("it is JSON. Pass only the CiphertextBlob, without quotation marks".to_owned());
+    }
+    if let Some(index) = text.lines().position(|line| line.contains(is_foreign)) {
+        return Err(format!("line {} is not base64", index + 1));
+    }
+    BASE64.decode(dense).map_err(|_| "it is not base64: its length or padding is wrong".to_owned())
 }
 
 #[cfg(test)]
@@ -590,6 +603,7 @@ mod tests {
             read_ciphertext(&CiphertextArgs { from_file: Some(path.clone()) })
         };
         assert_eq!(read("Zm9v\nYmFy\r\n").unwrap(), b"foobar");
+        assert!(format!("{:#}", read("\r\n").unwrap_err()).ends_with("blob: it is empty"));
         assert!(read("Zm9v!").unwrap_err().is::<Usage>());
         assert!(read(&"A".repeat(20 << 10)).is_err());
     }

@@ -60,7 +60,7 @@ fn request(name: String, new: NewRotator) -> anyhow::Result<CreateRotator> {
     };
     let mut request = CreateRotator::new(name, kind);
     if let Some(ca) = &new.rotator_ca {
-        request = request.ca(files::read_text(ca)?);
+        request = request.ca(files::read_certificates(ca)?);
     }
     if let Some(mode) = new.tls_mode {
         request = request.tls_mode(mode);

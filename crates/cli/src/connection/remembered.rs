@@ -3,7 +3,7 @@
 //! A file names the certificate and its key, or the profile of AWS's tools, and holds no secret. So a renewed
 //! certificate counts at once.
 
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
 use std::path::PathBuf;
 use std::{fmt, fs};
 
@@ -116,10 +116,12 @@ pub(crate) fn find(name: &str, environment: Environment<'_>) -> Result<Remembere
 /// A text that is no name, and a file that cannot be read.
 pub(crate) fn look_up(name: &str, environment: Environment<'_>) -> Result<Option<Remembered>, String> {
     let path = file(name, environment)?;
-    let text = match fs::read_to_string(&path) {
+    let text = match files::read_text(&path) {
         Ok(text) => text,
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
-        Err(error) => return Err(format!("cannot read {}: {error}", path.display())),
+        Err(error) if error.downcast_ref::<io::Error>().is_some_and(|error| error.kind() == ErrorKind::NotFound) => {
+            return Ok(None);
+        }
+        Err(error) => return Err(format!("{error:#}")),
     };
     files::parse_toml(&text).map(Some).map_err(|error| format!("{} cannot be read: {error}", path.display()))
 }

@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use super::json::json_fault;
 use super::text::read_text;
+use crate::output::warn;
 
 /// Reads a JWKS. A list of keys, or a single key, becomes one.
 ///
@@ -36,6 +37,9 @@ fn jwks_in(text: String) -> anyhow::Result<String> {
     let faults: Vec<String> = keys.iter().enumerate().filter_map(|(at, key)| key_fault(at + 1, key)).collect();
     // One good key is enough.
     anyhow::ensure!(faults.is_empty() || faults.len() < keys.len(), faults.join("; "));
+    for fault in faults {
+        warn(&format!("a key of the JWKS cannot verify tokens: {fault}"));
+    }
     Ok(text)
 }
 

@@ -18,6 +18,7 @@ pub(super) fn lookalike(c: char) -> Option<String> {
         '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}' => {
             Some(format!("an invisible character (U+{:04X}): type the line anew", u32::from(c)))
         }
+        '\u{ff01}'..='\u{ff5e}' => Some(format!("a full-width character (U+{:04X}): type it in ASCII", u32::from(c))),
         _ => None,
     }
 }

@@ -11,7 +11,9 @@ use serde_json::value::RawValue;
 use types::limits;
 
 use super::json::json_fault;
+use super::lookalikes::lookalike;
 use super::text::read_text_from;
+use crate::output::warn;
 use crate::typed;
 
 /// The path that stands for standard input.
@@ -21,20 +23,28 @@ const FILE: &str = "file://";
 /// Characters of an argument that an error repeats.
 const ECHOED_CHARS: usize = 64;
 
-/// Reads the policy that an argument holds or names: the text itself, `file://PATH`, a path, or `-` for stdin.
+/// The characters that a policy may contain.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Charset {
+    /// Up to U+00FF, as IAM requires.
+    Latin1,
+    Unicode,
+}
+
+/// Reads the IAM policy that an argument holds or names: the text itself, `file://PATH`, a path, or `-` for stdin.
 ///
 /// # Errors
 /// The reason why it cannot be read, or why it is no JSON.
 pub(crate) fn policy_of(argument: &str) -> anyhow::Result<String> {
     let text = argument.trim_start_matches('\u{feff}');
     if text.trim_start().starts_with('{') {
-        return policy_in(text).context("the policy cannot be read");
+        return checked_policy(text, Charset::Latin1).context("the policy cannot be read");
     }
     if argument != STDIN && !argument.starts_with(FILE) && !Path::new(argument).exists() {
         let start: String = argument.chars().take(ECHOED_CHARS).collect();
         anyhow::bail!("{start:?} is neither a policy, which begins with {{, nor a file");
     }
-    read_policy(Some(Path::new(argument)))
+    read(Some(Path::new(argument)), Charset::Latin1)
 }
 
 /// Reads a policy from a file, or from stdin without one.
@@ -42,17 +52,41 @@ pub(crate) fn policy_of(argument: &str) -> anyhow::Result<String> {
 /// # Errors
 /// The reason why it cannot be read, or why it is no JSON.
 pub(crate) fn read_policy(path: Option<&Path>) -> anyhow::Result<String> {
+    read(path, Charset::Unicode)
+}
+
+fn read(path: Option<&Path>, charset: Charset) -> anyhow::Result<String> {
     // No command sends a longer one.
     let most = limits::REQUEST_BODY_BYTES;
     let Some(path) = path.filter(|path| path.as_os_str() != STDIN) else {
         typed::tell("Reading the policy from the terminal; Ctrl-D on a line of its own ends it")?;
-        let text = read_text_from(io::stdin().lock(), most).and_then(|text| policy_in(&text));
+        let text = read_text_from(io::stdin().lock(), most).and_then(|text| checked_policy(&text, charset));
         return text.context("cannot read the policy from stdin");
     };
     let path = path.to_str().and_then(|path| path.strip_prefix(FILE)).map_or(path, Path::new);
     let file = File::open(path).with_context(|| format!("cannot open {}", path.display()))?;
-    let text = read_text_from(file, most).and_then(|text| policy_in(&text));
+    let text = read_text_from(file, most).and_then(|text| checked_policy(&text, charset));
     text.with_context(|| format!("cannot read the policy from {}", path.display()))
+}
+
+/// Extracts the policy, and checks its characters here because the nodes' errors have no line numbers.
+fn checked_policy(text: &str, charset: Charset) -> anyhow::Result<String> {
+    let policy = policy_in(text)?;
+    let locate = |c: char| {
+        let what = lookalike(c).unwrap_or_else(|| format!("the character U+{:04X}", u32::from(c)));
+        match text.lines().position(|line| line.contains(c)) {
+            Some(index) => format!("line {} has {what}", index + 1),
+            None => format!("it has {what}"),
+        }
+    };
+    if let Some(c) = policy.chars().find(|c| charset == Charset::Latin1 && *c > '\u{ff}') {
+        anyhow::bail!("{}. An IAM policy allows only characters up to U+00FF", locate(c));
+    }
+    // Inside a string such a character is valid JSON, and silently keeps a statement from matching.
+    if let Some(c) = policy.chars().find(|c| !c.is_ascii() && lookalike(*c).is_some()) {
+        warn(&format!("check the policy: {}", locate(c)));
+    }
+    Ok(policy)
 }
 
 /// The policy in a text: the whole text, or a part of an answer of `aws`.
@@ -163,5 +197,13 @@ mod tests {
         assert!(refused.contains("policy.json: line 2 has a typographic quotation mark"), "{refused}");
         let refused = policy_of("trust.jsn").unwrap_err().to_string();
         assert!(refused.contains("trust.jsn") && refused.contains("nor a file"), "{refused}");
+    }
+
+    #[test]
+    fn character_that_iam_rejects_is_reported_with_its_line() {
+        let wide = POLICY.replace("Deny", "\u{ff24}eny");
+        let error = format!("{:#}", policy_of(&wide).unwrap_err());
+        assert!(error.contains("line 2 has a full-width character (U+FF24)"), "{error}");
+        assert_eq!(checked_policy(&wide, Charset::Unicode).unwrap(), wide);
     }
 }

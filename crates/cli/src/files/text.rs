@@ -5,33 +5,25 @@ use std::io::{self, Read};
 use std::path::Path;
 
 use anyhow::Context;
+use types::text::decode;
 use zeroize::Zeroize;
 
 use crate::ownership;
 
 /// Bytes of the longest text file that is read.
 const MOST_BYTES: usize = 16 << 20;
-const UTF8_MARK: &[u8] = b"\xef\xbb\xbf";
-
-/// The reason why bytes are no text.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum NotText {
-    #[error("it has more than {0} bytes, which is the most")]
-    TooLong(usize),
-    #[error("line {0} is not UTF-8: save the file as UTF-8")]
-    Encoding(usize),
-    #[error("it begins as UTF-16 and does not go on so: save the file as UTF-8")]
-    BrokenUtf16,
-    #[error("line {0} has a NUL character, as UTF-16 without a byte-order mark has: save the file as UTF-8")]
-    Nul(usize),
-}
 
 /// Reads a text file.
 ///
 /// # Errors
 /// The path and the reason. No error repeats a part of the text.
 pub fn read_text(path: &Path) -> anyhow::Result<String> {
-    let read = || -> anyhow::Result<String> {
+    decode(read_bytes(path)?).with_context(|| format!("cannot read {}", path.display()))
+}
+
+/// Reads a file of limited size without decoding it.
+pub(super) fn read_bytes(path: &Path) -> anyhow::Result<Vec<u8>> {
+    let read = || -> anyhow::Result<Vec<u8>> {
         let file = File::open(path)?;
         let bytes = usize::try_from(file.metadata()?.len()).unwrap_or(MOST_BYTES);
         // In one allocation, so that no part of a key is left behind in a smaller one.
@@ -48,76 +40,17 @@ pub fn read_text(path: &Path) -> anyhow::Result<String> {
 /// # Errors
 /// The reason why it cannot be read.
 pub(crate) fn read_text_from(source: impl Read, most: usize) -> anyhow::Result<String> {
-    read_into(Vec::new(), source, most)
+    Ok(decode(read_into(Vec::new(), source, most)?)?)
 }
 
-fn read_into(mut bytes: Vec<u8>, source: impl Read, most: usize) -> anyhow::Result<String> {
+fn read_into(mut bytes: Vec<u8>, source: impl Read, most: usize) -> anyhow::Result<Vec<u8>> {
     let read: io::Result<usize> = source.take(most as u64 + 1).read_to_end(&mut bytes);
     if read.is_err() || bytes.len() > most {
         bytes.zeroize();
         read?;
-        return Err(NotText::TooLong(most).into());
+        anyhow::bail!("it has more than {most} bytes, which is the limit");
     }
-    Ok(decode(bytes)?)
-}
-
-/// Makes text of the bytes of a file.
-///
-/// # Errors
-/// [`NotText`].
-pub(crate) fn decode(mut bytes: Vec<u8>) -> Result<String, NotText> {
-    let utf16 = match bytes.as_slice() {
-        [0xff, 0xfe, rest @ ..] => Some(of_utf16(rest, u16::from_le_bytes)),
-        [0xfe, 0xff, rest @ ..] => Some(of_utf16(rest, u16::from_be_bytes)),
-        _ => None,
-    };
-    let mut text = match utf16 {
-        Some(decoded) => {
-            bytes.zeroize();
-            decoded?
-        }
-        None => {
-            if bytes.starts_with(UTF8_MARK) {
-                bytes.drain(..UTF8_MARK.len());
-            }
-            of_utf8(bytes)?
-        }
-    };
-    match text.find('\0') {
-        Some(at) => {
-            let line = line_of(text.as_bytes(), at);
-            text.zeroize();
-            Err(NotText::Nul(line))
-        }
-        None => Ok(text),
-    }
-}
-
-fn of_utf8(bytes: Vec<u8>) -> Result<String, NotText> {
-    String::from_utf8(bytes).map_err(|error| {
-        let line = line_of(error.as_bytes(), error.utf8_error().valid_up_to());
-        error.into_bytes().zeroize();
-        NotText::Encoding(line)
-    })
-}
-
-fn of_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, NotText> {
-    let (units, []) = bytes.as_chunks::<2>() else { return Err(NotText::BrokenUtf16) };
-    // A unit takes three bytes at most.
-    let mut text = String::with_capacity(3 * units.len());
-    for c in char::decode_utf16(units.iter().copied().map(unit)) {
-        let Ok(c) = c else {
-            text.zeroize();
-            return Err(NotText::BrokenUtf16);
-        };
-        text.push(c);
-    }
-    Ok(text)
-}
-
-/// The number of the line that has the byte at `at`, from 1.
-fn line_of(text: &[u8], at: usize) -> usize {
-    1 + text.iter().take(at).filter(|byte| **byte == b'\n').count()
+    Ok(bytes)
 }
 
 #[cfg(test)]
@@ -129,7 +62,7 @@ pub(super) mod tests {
         let utf16 = |bytes: fn(u16) -> [u8; 2]| -> Vec<u8> {
             ['\u{feff}'].into_iter().chain(text.chars()).collect::<String>().encode_utf16().flat_map(bytes).collect()
         };
-        [text.into(), [UTF8_MARK, text.as_bytes()].concat(), utf16(u16::to_le_bytes), utf16(u16::to_be_bytes)]
+        [text.into(), format!("\u{feff}{text}").into(), utf16(u16::to_le_bytes), utf16(u16::to_be_bytes)]
     }
 
     #[test]
@@ -145,21 +78,10 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn what_is_no_text_is_refused_with_its_line() {
-        for (bytes, why) in [
-            (&b"one\ntwo \xe4\n"[..], NotText::Encoding(2)),
-            (b"o\0n\0e\0", NotText::Nul(1)),
-            (b"one\n\0", NotText::Nul(2)),
-            (b"\xff\xfea", NotText::BrokenUtf16),
-            (b"\xff\xfe\x00\xd8a\0", NotText::BrokenUtf16),
-            // UTF-32.
-            (b"\xff\xfe\0\0a\0\0\0", NotText::Nul(1)),
-        ] {
-            assert_eq!(decode(bytes.to_vec()), Err(why), "{bytes:?}");
-        }
+    fn oversized_text_is_rejected() {
         assert_eq!(read_text_from(&b"abc"[..], 3).unwrap(), "abc");
         let long = read_text_from(&b"abcd"[..], 3).unwrap_err();
-        assert_eq!(long.downcast_ref(), Some(&NotText::TooLong(3)));
+        assert!(long.to_string().contains("more than 3 bytes"), "{long}");
     }
 
     #[test]

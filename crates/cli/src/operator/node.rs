@@ -9,7 +9,7 @@ use std::time::SystemTime;
 use anyhow::Context;
 use key_service::Keyring;
 use net::ClientIdentity;
-use net::pki::{CertificateAuthority, Issued as IssuedCertificate, PrivateKeyPem};
+use net::pki::{CertificateAuthority, Issued as IssuedCertificate};
 use serde::{Deserialize, Serialize};
 use types::{AccountId, ClusterId, NodeId};
 
@@ -389,7 +389,8 @@ fn read_beginnings(operator: &OperatorDir) -> anyhow::Result<Vec<Beginning>> {
 }
 
 pub(super) fn authority(certificate: &Path, key: &Path) -> anyhow::Result<CertificateAuthority> {
-    Ok(CertificateAuthority::from_pem(&read_text(certificate)?, PrivateKeyPem::new(read_text(key)?))?)
+    CertificateAuthority::from_pem(&files::read_certificates(certificate)?, files::read_private_key(key)?)
+        .with_context(|| format!("cannot use {} with {}", certificate.display(), key.display()))
 }
 
 pub(super) fn write_issued(tls: &Path, name: &str, issued: &IssuedCertificate) -> anyhow::Result<()> {

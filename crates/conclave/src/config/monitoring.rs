@@ -58,7 +58,7 @@ impl Notify {
         Ok(NotifySettings {
             webhooks: self.webhooks()?,
             allow_loopback: self.allow_loopback,
-            authorities: self.ca.as_deref().map(files::read_text).transpose()?,
+            authorities: self.ca.as_deref().map(files::read_certificates).transpose()?,
             signing_key,
             mail: self.smtp.as_ref().map(Smtp::server).transpose()?,
         })
@@ -98,7 +98,7 @@ impl Smtp {
             host,
             port,
             tls: self.tls,
-            authorities: self.ca.as_deref().map(files::read_text).transpose()?,
+            authorities: self.ca.as_deref().map(files::read_certificates).transpose()?,
             login: self.username.clone().zip(self.password_file.as_deref().map(private).transpose()?),
             from: self.from.clone(),
             domains: self.allow_domains.clone(),

@@ -12,9 +12,11 @@ use cli::files::{self, Access, read_text};
 use cli::validity::not_at;
 use key_service::{open_successor, seal_successor};
 use net::pki::{self, Issued, PrivateKeyPem};
+use net::tls::check_key_pair;
 use sha2::{Digest, Sha256};
 use zeroize::Zeroizing;
 
+use super::tls::warn_of_skipped;
 use crate::config::Config;
 
 /// Files of the data directory with the certificates that the node has renewed.
@@ -55,6 +57,14 @@ impl KeyFiles {
         let mut key = Zeroizing::new(read_text(&self.key)?);
         let key = PrivateKeyPem::new(std::mem::take(&mut *key));
         Ok(KeyPair { certificate: read_text(&self.certificate)?, key, path: self.certificate.clone() })
+    }
+
+    /// Checks a configured pair. The pair keeps the text of its files, because a renewed pair is bound to that text.
+    fn check(&self, pair: &KeyPair) -> anyhow::Result<()> {
+        let (certificate, key) = (self.certificate.display(), self.key.display());
+        check_key_pair(&pair.certificate, &pair.key).with_context(|| format!("cannot use {certificate} with {key}"))?;
+        warn_of_skipped(&self.certificate, types::pem::skipped_certificates(pair.certificate.as_bytes()));
+        Ok(())
     }
 
     /// The renewed pair, if it took the place of the configured one.
@@ -107,6 +117,7 @@ impl UsedPair {
 
     fn read(files: KeyFiles) -> anyhow::Result<Self> {
         let configured = files.configured()?;
+        files.check(&configured)?;
         let renewed = files.renewed(&configured);
         Ok(Self { files, configured, renewed })
     }
@@ -129,6 +140,7 @@ impl UsedPair {
         if pair.is_same(&self.configured) {
             return Ok(None);
         }
+        self.files.check(&pair)?;
         let valid = pki::validities(&pair.certificate).with_context(|| pair.path.display().to_string())?.swap_remove(0);
         not_at(now, &pair.path, &valid).map_or(Ok(Some(pair)), |why| Err(anyhow::anyhow!(why)))
     }
@@ -199,6 +211,7 @@ mod tests {
         assert_eq!(used.pair().certificate, own.certificate);
         assert!(!dir.path().join(RENEWED[0]).exists());
         fs::write(&config.client.key, "").unwrap();
-        assert!(used.changed(now).unwrap().is_some(), "half a pair is for TLS to refuse");
+        let error = format!("{:#}", used.changed(now).unwrap_err());
+        assert!(error.ends_with("s.key: the private key cannot be read: it is empty"), "{error}");
     }
 }

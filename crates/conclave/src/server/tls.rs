@@ -13,6 +13,7 @@ use cli::files::read_text;
 use net::pki::{self, Issued};
 use net::tls::{PeerDialer, ServerTls, TlsError, client_port_server_config};
 use state::AuthorityRole;
+use types::pem::{self, PemError};
 
 use super::key_pair::{KeyPair, UsedPair};
 use super::peers_file;
@@ -52,19 +53,29 @@ struct AuthorityFile {
     path: PathBuf,
     /// The content, as it was when it was last good.
     authorities: Authorities,
+    /// A part of the file that is ignored although it may hold certificates.
+    skipped: Option<PemError>,
 }
 
 impl AuthorityFile {
     fn read(path: &Path) -> anyhow::Result<Self> {
-        let authorities = pki::certificates(&read_text(path)?).with_context(|| path.display().to_string())?;
+        let text = read_text(path)?;
+        let authorities = pki::certificates(&text).with_context(|| path.display().to_string())?;
         // Clients on this machine know the client ports by `client-ca.pem` too, so an authority of those may be in it.
         let of_callers = authorities.into_iter().filter(|authority| pki::may_sign_clients(authority));
-        Ok(Self { path: path.to_owned(), authorities: of_callers.map(Into::into).collect() })
+        let skipped = pem::skipped_certificates(text.as_bytes());
+        Ok(Self { path: path.to_owned(), authorities: of_callers.map(Into::into).collect(), skipped })
     }
 
     /// The file, if it has other authorities than before.
     fn changed(&self) -> anyhow::Result<Option<Self>> {
-        Ok(Some(Self::read(&self.path)?).filter(|new| new.authorities != self.authorities))
+        let new = Self::read(&self.path)?;
+        Ok((new.authorities != self.authorities || new.skipped != self.skipped).then(|| new.logged()))
+    }
+
+    fn logged(self) -> Self {
+        warn_of_skipped(&self.path, self.skipped);
+        self
     }
 }
 
@@ -75,8 +86,8 @@ impl TlsFiles {
     /// A file that cannot be used, or a certificate of another node.
     pub(super) fn read(config: &Config) -> anyhow::Result<Self> {
         let (client, peer) = (UsedPair::of_clients(config)?, UsedPair::of_peers(config)?);
-        let node_ca = AuthorityFile::read(&config.peer.node_ca)?;
-        let client_ca = AuthorityFile::read(&config.client.client_ca)?;
+        let node_ca = AuthorityFile::read(&config.peer.node_ca)?.logged();
+        let client_ca = AuthorityFile::read(&config.client.client_ca)?.logged();
         let of_clients = client_ca.authorities.clone();
         let client_tls = Arc::new(client_port(&of_clients, client.pair()).context("[client]")?);
         let KeyPair { certificate, key, .. } = peer.pair();
@@ -234,6 +245,12 @@ fn client_port(authorities: &Authorities, pair: &KeyPair) -> Result<ServerTls, T
 /// All in one text, as TLS reads them.
 pub(super) fn text(authorities: &Authorities) -> String {
     authorities.iter().map(|authority| &**authority).collect()
+}
+
+pub(super) fn warn_of_skipped(path: &Path, skipped: Option<PemError>) {
+    if let Some(cause) = skipped {
+        tracing::warn!(file = %path.display(), %cause, "a part of the file is ignored");
+    }
 }
 
 fn took(path: &Path) {

@@ -290,15 +290,12 @@ impl Place {
     }
 
     fn pin(&self) -> Result<AuthPin, Failure> {
-        let cannot = |why: &dyn fmt::Display| Failure::Said(format!("the PIN cannot be read: {why}"));
+        let path = self.pin_file.display();
+        let cannot = |why: &dyn fmt::Display| Failure::Said(format!("the PIN cannot be read from {path}: {why}"));
         let file = keyfile::open_checked(&self.pin_file, keyfile::Rule::Own).map_err(|error| cannot(&error))?;
-        let mut text = Zeroizing::new(String::with_capacity(MAX_PIN_BYTES + 1));
-        let read = file.take(MAX_PIN_BYTES as u64 + 1).read_to_string(&mut text);
-        if read.map_err(|error| cannot(&error))? > MAX_PIN_BYTES {
-            return Err(Failure::said("the PIN is too long"));
-        }
-        // Editors put the mark first, and a wrong PIN uses up a try of the token.
-        Ok(AuthPin::new(text.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']).into()))
+        let mut bytes = Zeroizing::new(Vec::with_capacity(MAX_PIN_BYTES + 1));
+        file.take(MAX_PIN_BYTES as u64 + 1).read_to_end(&mut bytes).map_err(|error| cannot(&error))?;
+        Ok(AuthPin::new(parse_pin(&bytes).map_err(|why| cannot(&why))?.as_str().into()))
     }
 
     fn find(&self, session: &Session) -> Result<Option<ObjectHandle>, Failure> {
@@ -312,6 +309,19 @@ impl Place {
             [key] => Ok(Some(key)),
             _ => Err(Failure::Said(format!("token {} has two keys {}", self.token, self.key))),
         }
+    }
+}
+
+/// Parses a PIN file. Content that cannot be a PIN is rejected here, because a wrong PIN uses up a login attempt.
+fn parse_pin(content: &[u8]) -> Result<Zeroizing<String>, String> {
+    if content.len() > MAX_PIN_BYTES {
+        return Err(format!("the PIN is too long: the file has more than {MAX_PIN_BYTES} bytes"));
+    }
+    let text = Zeroizing::new(types::text::decode(content.to_vec()).map_err(|error| error.to_string())?);
+    let mut lines = text.trim_start_matches('\u{feff}').split(['\r', '\n']).filter(|line| !line.trim().is_empty());
+    match (lines.next(), lines.next()) {
+        (pin, None) => Ok(Zeroizing::new(pin.unwrap_or_default().to_owned())),
+        (_, Some(_)) => Err("it has several lines, and must contain only the PIN".to_owned()),
     }
 }
 
@@ -381,5 +391,17 @@ mod tests {
         assert_eq!(parts(&zeros, [sealed.clone(), vec![0; 16]].concat()), None);
         assert_eq!(parts(&given, vec![1; SEALED_BYTES - 1]), None);
         assert_eq!(parts(&given, vec![1; SEALED_BYTES + 17]), None);
+    }
+
+    #[test]
+    fn pin_is_the_only_line_of_its_file() {
+        let utf16: Vec<u8> = "\u{feff}12 34\r\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for content in [&b"12 34"[..], b"\xef\xbb\xbf12 34\r\n", b"\n12 34\n \n", &utf16] {
+            assert_eq!(*parse_pin(content).unwrap(), "12 34");
+        }
+        for (content, cause) in [(&b"# token\n1234\n"[..], "several lines"), (&utf16[2..], "UTF-16")] {
+            let error = parse_pin(content).unwrap_err();
+            assert!(error.contains(cause) && !error.contains("34"), "{error}");
+        }
     }
 }

@@ -20,7 +20,7 @@ use super::json::Json;
 use super::{pages, parsed_tags};
 use crate::arguments::{KeyArgs, MfaCommand, OidcProviderCommand, RevokeArgs, StsCommand};
 use crate::commands::{block_on, connect};
-use crate::files::{policy_of, read_jwks, read_text};
+use crate::files::{policy_of, read_certificates, read_jwks, read_token};
 use crate::output::Output;
 use crate::stdio;
 use crate::typed;
@@ -83,7 +83,7 @@ async fn answer(command: StsCommand) -> anyhow::Result<Value> {
             let request = AssumeRoleWithWebIdentityRequest {
                 role_arn,
                 role_session_name: role_session_name.unwrap_or_default(),
-                web_identity_token: read_text(&web_identity_token_file)?,
+                web_identity_token: read_token(&web_identity_token_file)?,
                 policy_arns: Vec::new(),
                 policy: None,
                 duration_seconds,
@@ -253,8 +253,8 @@ pub(super) async fn oidc_provider(command: OidcProviderCommand) -> anyhow::Resul
             let request = UpdateOidcProviderTokenReviewRequest {
                 open_id_connect_provider_arn: arn,
                 server: api_server,
-                server_credential: credential_file.as_deref().map(read_text).transpose()?,
-                authorities: authorities.as_deref().map(read_text).transpose()?,
+                server_credential: credential_file.as_deref().map(read_token).transpose()?,
+                authorities: authorities.as_deref().map(read_certificates).transpose()?,
             };
             connect(&connection)?.oidc_providers().update_oidc_provider_token_review(request).await?.json()
         }
@@ -273,7 +273,7 @@ type KeySource = (Option<String>, Option<String>, Option<String>);
 
 fn key_source(args: KeyArgs) -> anyhow::Result<KeySource> {
     let keys = args.jwks.as_deref().map(read_jwks).transpose()?;
-    Ok((keys, args.jwks_url, args.authorities.as_deref().map(read_text).transpose()?))
+    Ok((keys, args.jwks_url, args.authorities.as_deref().map(read_certificates).transpose()?))
 }
 
 #[cfg(test)]

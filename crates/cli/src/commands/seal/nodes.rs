@@ -6,7 +6,6 @@ use std::future::Future;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use net::pki::PrivateKeyPem;
 use proto::cluster::v1 as pb;
 use proto::cluster::v1::change_keyring_request::Change;
 use proto::cluster::v1::cluster_client::ClusterClient;
@@ -16,7 +15,7 @@ use tonic::{Code, Response, Status};
 
 use crate::arguments::{Connection, Whole};
 use crate::commands::{warn_of_dates, warn_of_unheeded};
-use crate::files::read_text;
+use crate::files::{read_certificates, read_key_pair};
 
 /// Time for one answer: a passphrase takes seconds of a slow machine, and a change may wait for a new leader.
 const ANSWER_TIME: Duration = Duration::from_secs(90);
@@ -83,10 +82,10 @@ pub(super) struct Nodes {
 impl Nodes {
     pub(super) fn of(connection: &Connection) -> anyhow::Result<Self> {
         let Whole { endpoints, ca, cert, key } = connection.whole()?;
-        let key = PrivateKeyPem::new(read_text(key)?);
+        let (chain, key) = read_key_pair(cert, key)?;
         warn_of_unheeded(connection);
         warn_of_dates(connection);
-        let tls = net::tls::client_config(&read_text(ca)?, Some((&read_text(cert)?, &key)))?;
+        let tls = net::tls::client_config(&read_certificates(ca)?, Some((&chain, &key)))?;
         let dial = move |address: &str| Ok(net::connect::client_channel(address, tls.clone())?);
         let mut nodes = Self { nodes: Vec::new(), dial: Box::new(dial) };
         for address in endpoints.split(',').map(str::trim).filter(|endpoint| !endpoint.is_empty()) {
@@ -219,7 +218,7 @@ impl Nodes {
                 Err(status) if status.code() == Code::Unavailable => {
                     let speaks = status.source().is_none();
                     if speaks || !is_word {
-                        last = format!("{}: {}", node.address, status.message());
+                        last = format!("{}: {}", node.address, root_cause(&status));
                     }
                     is_word |= speaks;
                 }

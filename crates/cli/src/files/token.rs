@@ -1,0 +1,60 @@
+//! Bearer tokens in files.
+
+use std::path::Path;
+
+use zeroize::Zeroizing;
+
+use super::text::read_text;
+use crate::failure::Usage;
+
+/// Reads a file that holds one token, without the whitespace around it.
+///
+/// # Errors
+/// Names the file and the cause, and never quotes the token.
+pub(crate) fn read_token(path: &Path) -> anyhow::Result<String> {
+    let text = Zeroizing::new(read_text(path)?);
+    let token = text.trim();
+    match problem(token) {
+        Some(cause) => Err(Usage(format!("cannot read a token from {}: {cause}", path.display())).into()),
+        None => Ok(token.to_owned()),
+    }
+}
+
+fn problem(token: &str) -> Option<&'static str> {
+    Some(match token {
+        "" => "it is empty",
+        _ if token.starts_with('{') => "it is JSON. Save only the token",
+        _ if token.starts_with(['"', '\'']) => "the token is in quotation marks. Remove them",
+        _ if token.starts_with("Bearer ") => "it starts with `Bearer`. Save only the token",
+        _ if token.contains(['\n', '\r']) => "it has several lines. Save only the token, on one line",
+        _ if !token.bytes().all(|byte| byte.is_ascii_graphic()) => "it has a space or a character that is not ASCII",
+        _ => return None,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::text::tests::saved_forms;
+    use super::*;
+
+    #[test]
+    fn token_is_trimmed_and_other_content_is_named() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("token");
+        for form in saved_forms("\n eyJ.hunter2.x \r\n\r\n") {
+            std::fs::write(&path, form).unwrap();
+            assert_eq!(read_token(&path).unwrap(), "eyJ.hunter2.x");
+        }
+        for (content, cause) in [
+            ("\n", "it is empty"),
+            ("\"hunter2\"", "quotation marks"),
+            ("Bearer hunter2", "`Bearer`"),
+            ("hunter2\nx", "several lines"),
+            ("{\"token\":\"hunter2\"}", "JSON"),
+        ] {
+            std::fs::write(&path, content).unwrap();
+            let error = read_token(&path).unwrap_err().to_string();
+            assert!(error.contains("/token: ") && error.contains(cause) && !error.contains("hunter2"), "{error}");
+        }
+    }
+}

@@ -1,0 +1,98 @@
+//! Decoding of text files: UTF-8 or UTF-16, with or without a byte-order mark.
+
+use zeroize::Zeroize;
+
+use crate::pem::BinaryFormat;
+
+const UTF8_MARK: &[u8] = b"\xef\xbb\xbf";
+
+/// The reason why bytes are not text. It never quotes them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum NotText {
+    /// Invalid UTF-8 in this line.
+    #[error("line {0} is not UTF-8: save the file as UTF-8")]
+    Encoding(usize),
+    /// Invalid UTF-16 after a UTF-16 byte-order mark.
+    #[error("it has a UTF-16 byte-order mark but is not valid UTF-16: save the file as UTF-8")]
+    BrokenUtf16,
+    /// A NUL character in this line.
+    #[error("line {0} has a NUL character, as UTF-16 without a byte-order mark has: save the file as UTF-8")]
+    Nul(usize),
+    /// A certificate or key in a binary encoding.
+    #[error(transparent)]
+    Binary(BinaryFormat),
+}
+
+/// Decodes the content of a file and removes its byte-order mark. Buffers that are not returned are zeroed.
+///
+/// # Errors
+/// [`NotText`].
+pub fn decode(mut bytes: Vec<u8>) -> Result<String, NotText> {
+    let binary = BinaryFormat::detect(&bytes);
+    let decoded = match bytes.as_slice() {
+        [0xff, 0xfe, rest @ ..] => of_utf16(rest, u16::from_le_bytes),
+        [0xfe, 0xff, rest @ ..] => of_utf16(rest, u16::from_be_bytes),
+        all => {
+            let mark = if all.starts_with(UTF8_MARK) { UTF8_MARK.len() } else { 0 };
+            bytes.drain(..mark);
+            of_utf8(std::mem::take(&mut bytes))
+        }
+    };
+    bytes.zeroize();
+    decoded.and_then(without_nul).map_err(|error| binary.map_or(error, NotText::Binary))
+}
+
+fn without_nul(mut text: String) -> Result<String, NotText> {
+    let Some(at) = text.find('\0') else { return Ok(text) };
+    let line = line_of(text.as_bytes(), at);
+    text.zeroize();
+    Err(NotText::Nul(line))
+}
+
+fn of_utf8(bytes: Vec<u8>) -> Result<String, NotText> {
+    String::from_utf8(bytes).map_err(|error| {
+        let line = line_of(error.as_bytes(), error.utf8_error().valid_up_to());
+        error.into_bytes().zeroize();
+        NotText::Encoding(line)
+    })
+}
+
+fn of_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, NotText> {
+    let (units, []) = bytes.as_chunks::<2>() else { return Err(NotText::BrokenUtf16) };
+    // A unit takes three bytes at most.
+    let mut text = String::with_capacity(3 * units.len());
+    for c in char::decode_utf16(units.iter().copied().map(unit)) {
+        let Ok(c) = c else {
+            text.zeroize();
+            return Err(NotText::BrokenUtf16);
+        };
+        text.push(c);
+    }
+    Ok(text)
+}
+
+/// The number of the line that has the byte at `at`, from 1.
+pub(crate) fn line_of(text: &[u8], at: usize) -> usize {
+    1 + text.iter().take(at).filter(|byte| **byte == b'\n').count()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn invalid_text_is_rejected_with_the_cause() {
+        for (bytes, why) in [
+            (&b"one\ntwo \xe4\n"[..], NotText::Encoding(2)),
+            (b"o\0n\0e\0", NotText::Nul(1)),
+            (b"one\n\0", NotText::Nul(2)),
+            (b"\xff\xfea", NotText::BrokenUtf16),
+            (b"\xff\xfe\x00\xd8a\0", NotText::BrokenUtf16),
+            // UTF-32.
+            (b"\xff\xfe\0\0a\0\0\0", NotText::Nul(1)),
+            (b"\x30\x82\x01\x90\x30\x82\x01\x36\xa0\x03", NotText::Binary(BinaryFormat::Certificate)),
+        ] {
+            assert_eq!(decode(bytes.to_vec()), Err(why), "{bytes:?}");
+        }
+    }
+}
