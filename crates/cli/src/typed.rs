@@ -6,6 +6,7 @@ mod terminal;
 use std::io::{self, BufRead, IsTerminal};
 
 use anyhow::Context;
+use key_service::Share;
 use zeroize::{Zeroize, Zeroizing};
 
 use crate::output::warn;
@@ -43,9 +44,15 @@ pub(crate) fn end() {
     terminal::show();
 }
 
-fn from(source: impl BufRead) -> anyhow::Result<Option<Zeroizing<String>>> {
+/// The next line of `source` with its line break; `None` at the end.
+fn raw_line(source: impl BufRead) -> anyhow::Result<Option<Zeroizing<Vec<u8>>>> {
     let mut bytes = Zeroizing::new(Vec::with_capacity(usize::try_from(MAX_LINE_BYTES)?));
     let read = source.take(MAX_LINE_BYTES).read_until(b'\n', &mut bytes).context("cannot read a line of stdin")?;
+    Ok((read > 0).then_some(bytes))
+}
+
+fn from(source: impl BufRead) -> anyhow::Result<Option<Zeroizing<String>>> {
+    let Some(mut bytes) = raw_line(source)? else { return Ok(None) };
     let mut line = match String::from_utf8(std::mem::take(&mut *bytes)) {
         Ok(line) => Zeroizing::new(line),
         Err(error) => {
@@ -55,7 +62,7 @@ fn from(source: impl BufRead) -> anyhow::Result<Option<Zeroizing<String>>> {
     };
     let end = line.trim_end_matches(['\n', '\r']).len();
     line.truncate(end);
-    Ok((read > 0).then_some(line))
+    Ok(Some(line))
 }
 
 /// Returns whether a person sits at the terminal and sees the output. A script is asked nothing, also one that was
@@ -89,10 +96,24 @@ pub(crate) fn tell(text: &str) -> anyhow::Result<()> {
 /// A passphrase that is in use.
 pub(crate) fn passphrase() -> anyhow::Result<Zeroizing<Vec<u8>>> {
     let typed = line("Passphrase (not shown): ")?.context("stdin has no passphrase")?;
-    if typed.starts_with(MARK) {
-        warn("the passphrase on stdin begins with a byte-order mark, which counts: save the file without one");
+    anyhow::ensure!(!typed.is_empty(), "the line for the passphrase is empty");
+    if let Some(addition) = invisible_addition(&typed) {
+        warn(addition);
     }
     Ok(Zeroizing::new(typed.as_bytes().to_vec()))
+}
+
+/// A warning about characters that an editor may have added. They are never removed: that would change the key.
+fn invisible_addition(passphrase: &str) -> Option<&'static str> {
+    if passphrase.starts_with(MARK) {
+        Some("the passphrase on stdin begins with a byte-order mark, which counts: save the file without one")
+    } else if passphrase.contains('\0') {
+        Some("the passphrase on stdin has NUL characters, as UTF-16 has: save the file as UTF-8")
+    } else if passphrase.trim().len() < passphrase.len() {
+        Some("the passphrase begins or ends with a space, which counts")
+    } else {
+        None
+    }
 }
 
 /// A new passphrase, typed twice at a terminal.
@@ -108,6 +129,13 @@ pub(crate) fn new_passphrase() -> anyhow::Result<Zeroizing<Vec<u8>>> {
         typed.len() >= SHORTEST_PASSPHRASE,
         "a passphrase has {SHORTEST_PASSPHRASE} bytes or more; nothing was changed"
     );
+    anyhow::ensure!(
+        Share::parse(&typed).is_err(),
+        "the line for the new passphrase is a share: remove the empty lines between the shares. Nothing was changed"
+    );
+    if let Some(addition) = invisible_addition(&typed) {
+        warn(addition);
+    }
     if io::stdin().is_terminal() {
         let again = line("The same again: ")?;
         anyhow::ensure!(again.is_some_and(|again| *again == *typed), "the two are not the same; nothing was changed");
@@ -148,5 +176,13 @@ mod tests {
             Keyring::create(ClusterId([1; 16]), &[&provider], Timestamp::from_millis(1)).is_ok()
         };
         assert!(takes(SHORTEST_PASSPHRASE) && !takes(SHORTEST_PASSPHRASE - 1));
+    }
+
+    #[test]
+    fn invisible_parts_of_a_passphrase_are_reported() {
+        assert_eq!(invisible_addition("correct horse"), None);
+        for (passphrase, cause) in [("\u{feff}pass", "byte-order"), ("p\0a\0", "UTF-16"), ("pass ", "space")] {
+            assert!(invisible_addition(passphrase).unwrap().contains(cause), "{passphrase:?}");
+        }
     }
 }

@@ -19,6 +19,8 @@ const WHY_NOT: &str = "a value on the command line is refused, because other use
                        shell keeps it in its history: give it on stdin, with --from-file FILE, or at the prompt";
 const UTF16: &str = "the value is UTF-16 text, in which few programs expect a password: save it as UTF-8, or give --binary to \
                      store these bytes";
+/// Bytes that are read at most: more than a value and the line breaks after it, so that the server rejects the rest.
+const READ_BYTES: usize = limits::SECRET_VALUE_BYTES + 64;
 
 /// Reads the value from where the arguments say.
 ///
@@ -60,17 +62,21 @@ pub(crate) fn refuse_on_command_line(refused: &Refused) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Reads one byte more than a value and its line end may have, so that the server says that it is too long.
 fn bounded(source: impl Read) -> io::Result<Plaintext> {
-    let most = limits::SECRET_VALUE_BYTES + 3;
-    let mut bytes = Zeroizing::new(Vec::with_capacity(most));
-    source.take(most as u64).read_to_end(&mut bytes)?;
+    let mut bytes = Zeroizing::new(Vec::with_capacity(READ_BYTES));
+    source.take(READ_BYTES as u64).read_to_end(&mut bytes)?;
     Ok(Plaintext::copy_from(&bytes))
 }
 
+/// Removes the final line break and the blank lines after it. Spaces at the end of the last line stay.
 fn without_line_end(value: &[u8]) -> &[u8] {
-    let Some(line) = value.strip_suffix(b"\n") else { return value };
-    line.strip_suffix(b"\r").unwrap_or(line)
+    // The input was cut off, and must stay too long to be stored.
+    if value.len() >= READ_BYTES {
+        return value;
+    }
+    let (content, blank) = value.split_at(value.trim_ascii_end().len());
+    let spaces = blank.iter().take_while(|byte| !b"\r\n".contains(byte)).count();
+    &value[..content.len() + spaces]
 }
 
 fn is_utf16(value: &[u8]) -> bool {
@@ -84,6 +90,10 @@ fn additions(value: &[u8]) -> impl Iterator<Item = &'static str> {
         (
             line.len() < value.len() && !line.contains(&b'\n'),
             "the value ends with a newline, which is stored; --trim leaves it out",
+        ),
+        (
+            !line.contains(&b'\n') && line.trim_ascii().len() < line.len(),
+            "the value begins or ends with a space, which is stored",
         ),
         (
             value.starts_with(b"\xef\xbb\xbf"),
@@ -107,10 +117,10 @@ mod tests {
     #[test]
     fn a_value_that_is_too_long_stays_too_long_without_its_line_end() {
         let long = vec![b'x'; limits::SECRET_VALUE_BYTES * 2];
-        assert_eq!(bounded(long.as_slice()).unwrap().len(), limits::SECRET_VALUE_BYTES + 3);
-        for at in 0..4 {
+        assert_eq!(bounded(long.as_slice()).unwrap().len(), READ_BYTES);
+        for at in [0, 1, 64, 100] {
             let mut lines = long.clone();
-            lines[limits::SECRET_VALUE_BYTES + at] = b'\n';
+            lines[limits::SECRET_VALUE_BYTES..=limits::SECRET_VALUE_BYTES + at].fill(b'\n');
             let read = bounded(lines.as_slice()).unwrap();
             assert!(without_line_end(read.expose_secret()).len() > limits::SECRET_VALUE_BYTES, "{at}");
         }
@@ -129,8 +139,9 @@ mod tests {
         for (value, trimmed) in [
             (&b"pw\n"[..], &b"pw"[..]),
             (b"pw\r\n", b"pw"),
-            (b"pw\n\n", b"pw\n"),
-            (b" pw \r", b" pw \r"),
+            (b"pw\n\n", b"pw"),
+            (b"a\n\nb\r\n \r\n", b"a\n\nb"),
+            (b" pw \r", b" pw "),
             (b"\xef\xbb\xbfpw", b"\xef\xbb\xbfpw"),
         ] {
             assert_eq!(read(value, false, false).unwrap(), value);
@@ -149,13 +160,14 @@ mod tests {
     #[test]
     fn only_what_a_person_does_not_see_is_warned_of() {
         let warned = |value: &[u8]| additions(value).map(|warning| warning.contains("--trim")).collect::<Vec<_>>();
-        for value in [&b"pw"[..], b"pw\r", b"-----BEGIN\nkey\n", b"{\n}\n", b"\n\n"] {
+        for value in [&b"pw"[..], b"p w", b"-----BEGIN\nkey\n", b"{\n}\n"] {
             assert_eq!(warned(value), [false; 0], "{value:?}");
         }
-        for value in [&b"pw\n"[..], b"pw\r\n", b"\n"] {
+        for value in [&b"pw\n"[..], b"pw\r\n", b"pw\r", b"pw\n\n", b"\n"] {
             assert_eq!(warned(value), [true], "{value:?}");
         }
         assert_eq!(warned(b"\xef\xbb\xbfpw\n"), [true, false]);
+        assert_eq!(warned(b"pw "), [false]);
         assert_eq!(warned(b"p\0w\0"), [false]);
     }
 

@@ -72,7 +72,7 @@ pub(crate) enum LiveCommand {
 }
 
 /// The credentials that the operator types in, at the prompt or line by line on stdin: first the passphrase, then the
-/// shares, and last a new passphrase if there is one. An empty line ends the shares.
+/// shares, and last a new passphrase if there is one. An empty line ends the shares once there are enough.
 #[derive(Clone, Copy, Debug, Args)]
 pub(crate) struct AttendedArgs {
     /// Asks for the passphrase; given twice, for two.

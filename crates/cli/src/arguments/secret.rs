@@ -476,7 +476,7 @@ pub(crate) struct ValueArgs {
     /// The value is bytes, not text.
     #[arg(long)]
     pub(crate) binary: bool,
-    /// Leaves out the line end behind the value, as `echo` adds one.
+    /// Remove trailing line breaks and blank lines, which `echo` and editors add.
     #[arg(long, conflicts_with = "binary")]
     pub(crate) trim: bool,
     #[command(flatten)]

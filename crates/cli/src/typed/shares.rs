@@ -1,20 +1,27 @@
 //! Shares of a root key, as people type them in one after the other.
 
-use std::io::{self, IsTerminal};
+use std::io::{self, BufRead, IsTerminal};
 
 use key_service::{Share, ShareSet};
 use zeroize::Zeroizing;
 
-use super::{MARK, line, terminal};
+use super::{MARK, line, raw_line, terminal};
+
+/// Consecutive empty lines after which piped input is rejected.
+const MAX_EMPTY_LINES: usize = 100;
 
 /// The shares that were typed so far.
 ///
 /// At a terminal each is looked at when it is typed, so that a slip costs one share and not all of them. Scripts give
-/// their lines to the cluster as they are, until an empty one.
+/// their lines to the cluster unchecked, until the end of stdin or an empty line after a complete set.
 pub(crate) struct Shares {
     /// The sets that can be wanted; empty where they are not known.
     known: Vec<ShareSet>,
     typed: Vec<Typed>,
+    /// The set of each share that a script has piped in.
+    piped: Vec<ShareSet>,
+    /// True once the piped lines have a complete set or a malformed share. An empty line then ends the input.
+    may_end: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -27,24 +34,51 @@ struct Typed {
 impl Shares {
     /// Begins with the ids of the providers whose shares may be wanted.
     pub(crate) fn of<'a>(providers: impl IntoIterator<Item = &'a str>) -> Self {
-        Self { known: providers.into_iter().filter_map(ShareSet::of_provider_id).collect(), typed: Vec::new() }
+        let known = providers.into_iter().filter_map(ShareSet::of_provider_id).collect();
+        Self { known, typed: Vec::new(), piped: Vec::new(), may_end: false }
     }
 
     /// The next share; `None` when there are no more.
     pub(crate) fn next(&mut self) -> anyhow::Result<Option<Zeroizing<String>>> {
+        if !io::stdin().is_terminal() {
+            return self.next_piped(io::stdin().lock());
+        }
         loop {
             let Some(mut text) = line(&self.prompt())?.filter(|text| !text.trim().is_empty()) else { return Ok(None) };
             if text.starts_with(MARK) {
                 text.remove(0);
-            }
-            if !io::stdin().is_terminal() {
-                return Ok(Some(text));
             }
             match self.take(&text) {
                 Ok(()) => return Ok(Some(text)),
                 Err(why) => terminal::ask(&format!("{why}. Type it again\n"))?,
             }
         }
+    }
+
+    fn next_piped(&mut self, mut source: impl BufRead) -> anyhow::Result<Option<Zeroizing<String>>> {
+        for _ in 0..MAX_EMPTY_LINES {
+            let Some(bytes) = raw_line(&mut source)? else { return Ok(None) };
+            // A share is ASCII and has a checksum, so it is safe to drop the bytes of byte-order marks and UTF-16.
+            let mut text = Zeroizing::new(String::with_capacity(bytes.len()));
+            text.extend(bytes.iter().filter(|byte| byte.is_ascii() && **byte != 0).map(|byte| char::from(*byte)));
+            let share = Zeroizing::new(text.trim().to_owned());
+            if share.is_empty() {
+                if self.may_end {
+                    return Ok(None);
+                }
+                continue;
+            }
+            if let Ok(parsed) = Share::parse(&share) {
+                self.piped.push(parsed.set());
+                let count = self.piped.iter().filter(|set| **set == parsed.set()).count();
+                self.may_end |= count >= usize::from(parsed.threshold());
+            } else {
+                anyhow::ensure!(!share.contains('\r'), "the shares on stdin have CR line breaks: use LF or CRLF");
+                self.may_end = true;
+            }
+            return Ok(Some(share));
+        }
+        anyhow::bail!("stdin has {MAX_EMPTY_LINES} empty lines where a share is expected")
     }
 
     /// Returns whether so many sets are complete. What a script types is not counted: it ends by itself.
@@ -125,5 +159,18 @@ mod tests {
         shares.take(&of_one[1]).unwrap();
         assert!(shares.are_enough_for(2));
         assert!(shares.prompt().starts_with("Share 1 of another set"));
+    }
+
+    #[test]
+    fn empty_line_ends_piped_shares_only_after_a_complete_set() {
+        let (_, dealt) = dealt();
+        let text = format!("\u{feff}\r\n{}\r\n \r\n{}\r\n\r\nnew passphrase", *dealt[0], *dealt[1]);
+        let utf16: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for mut source in [text.as_bytes(), &utf16] {
+            let mut shares = Shares::of([]);
+            let read: Vec<_> = std::iter::from_fn(|| shares.next_piped(&mut source).unwrap()).collect();
+            assert_eq!(read, dealt[..2]);
+            assert!(source.len() >= "new passphrase".len());
+        }
     }
 }
