@@ -11,6 +11,7 @@
 use std::fmt;
 use std::io;
 use std::process::ExitCode;
+use std::sync::{Mutex, PoisonError};
 
 use client::{ErrorCode, Refusal};
 use serde_json::{Value, json};
@@ -25,6 +26,45 @@ const SEALED: u8 = 5;
 
 /// The words of a sealed node.
 const NODE_IS_SEALED: &str = "The node is sealed.";
+
+/// A node's response to credentials that it does not know. It is the same for every kind.
+const UNKNOWN_CREDENTIAL: &str = "The security token included in the request is invalid";
+
+/// The credential that this process has used last.
+static CREDENTIAL: Mutex<Credential> = Mutex::new(Credential::Certificate);
+
+/// The kind of credential that a command authenticates with.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Credential {
+    Certificate,
+    AccessKey,
+    /// Temporary credentials from the environment or an AWS profile.
+    SessionToken,
+    LoginSession,
+}
+
+impl Credential {
+    /// Advice for when the cluster does not recognize the credential.
+    const fn hint(self) -> &'static str {
+        match self {
+            Self::Certificate => "the cluster does not recognize the caller of the client certificate (CONCLAVE_CERT)",
+            Self::AccessKey => {
+                "the access key (AWS_ACCESS_KEY_ID, or the profile) was deleted, is inactive or belongs to another cluster"
+            }
+            Self::SessionToken => {
+                "the temporary credentials (AWS_SESSION_TOKEN, or the profile) were revoked or belong to another cluster"
+            }
+            Self::LoginSession => {
+                "the session of `conclave login` was revoked: `conclave login` begins another, `conclave logout` forgets it"
+            }
+        }
+    }
+}
+
+/// Records the credential in use, so that the hint for an authentication error fits it.
+pub(crate) fn set_credential(credential: Credential) {
+    *CREDENTIAL.lock().unwrap_or_else(PoisonError::into_inner) = credential;
+}
 
 /// The command line or the configuration is wrong; nothing was tried.
 #[derive(Debug, thiserror::Error)]
@@ -69,7 +109,7 @@ pub fn with_causes(error: &dyn std::error::Error) -> String {
 }
 
 /// Advice for an error whose text comes from TLS, which knows no clusters, or from a node, which knows no commands.
-fn hint(text: &str) -> Option<&'static str> {
+fn hint(text: &str, credential: Credential) -> Option<&'static str> {
     const OTHER_CA: &str = "the authority in CONCLAVE_CA (--ca) is not that of this cluster: source the cluster's `env` \
                             again, or `conclave login --cluster NAME` where the cluster is remembered";
     const OTHER_CERTIFICATE: &str = "the certificate in CONCLAVE_CERT (--cert) is not of this cluster: source the cluster's \
@@ -77,12 +117,8 @@ fn hint(text: &str) -> Option<&'static str> {
     const PEER_PORT: &str = "what answers there has no certificate for clients: CONCLAVE_ENDPOINTS (--endpoints) names the \
                              ports for clients, 7400 unless you chose another, not those for the other nodes; or \
                              CONCLAVE_CA (--ca) is not of this cluster";
-    const HINTS: [(&str, &str); 14] = [
+    const HINTS: [(&str, &str); 13] = [
         (NODE_IS_SEALED, "`conclave operator seal-status` says why, and `conclave operator unseal` opens all nodes"),
-        (
-            "The security token included in the request is invalid",
-            "the session of `conclave login` was ended: `conclave login` begins another, `conclave logout` forgets it",
-        ),
         (
             "finds no leader that a quorum follows",
             "`conclave cluster status` shows the nodes that do not answer or are sealed: start or unseal them",
@@ -109,6 +145,9 @@ fn hint(text: &str) -> Option<&'static str> {
         ("received fatal alert: BadCertificate", OTHER_CERTIFICATE),
         ("received fatal alert: CertificateExpired", "the client certificate has ended: issue a new one"),
     ];
+    if text.contains(UNKNOWN_CREDENTIAL) {
+        return Some(credential.hint());
+    }
     HINTS.iter().find(|(said, _)| text.contains(said)).map(|(_, hint)| *hint)
 }
 
@@ -133,7 +172,8 @@ impl Told {
         let own = error.downcast_ref::<Hint>().map(ToString::to_string);
         let causes = error.chain().map(ToString::to_string).filter(|cause| own.as_ref() != Some(cause));
         let text = causes.collect::<Vec<_>>().join(": ");
-        let hint = own.or_else(|| hint(&text).map(str::to_owned));
+        let credential = *CREDENTIAL.lock().unwrap_or_else(PoisonError::into_inner);
+        let hint = own.or_else(|| hint(&text, credential).map(str::to_owned));
         let client = error.chain().find_map(|cause| cause.downcast_ref::<client::Error>());
         let refusal = match client {
             Some(client::Error::Refused(refusal)) => Some(refusal.clone()),
@@ -215,6 +255,7 @@ mod tests {
 
     #[test]
     fn what_tls_says_of_another_cluster_is_explained() {
+        let hint = |text| hint(text, Credential::Certificate);
         assert!(hint("n:1: invalid peer certificate: BadSignature").unwrap().contains("CONCLAVE_CA"));
         assert!(hint("n:1: received fatal alert: DecryptError").unwrap().contains("CONCLAVE_CERT"));
         assert!(hint("n:1: invalid peer certificate: UnknownIssuer").unwrap().contains("7400"));
@@ -224,9 +265,11 @@ mod tests {
     #[test]
     fn answers_that_a_command_helps_with_name_it() {
         let sealed = ApiError::new(ErrorCode::ServiceUnavailable, NODE_IS_SEALED);
-        assert!(hint(&sealed.to_string()).unwrap().contains("conclave operator unseal"));
+        assert!(hint(&sealed.to_string(), Credential::Certificate).unwrap().contains("conclave operator unseal"));
         let revoked = ApiError::from(ErrorCode::UnrecognizedClient);
-        assert!(hint(&revoked.to_string()).unwrap().contains("conclave login"));
+        assert!(hint(&revoked.to_string(), Credential::LoginSession).unwrap().contains("conclave login"));
+        let of_key = hint(&revoked.to_string(), Credential::AccessKey).unwrap();
+        assert!(of_key.contains("was deleted") && !of_key.contains("login"), "{of_key}");
     }
 
     #[test]

@@ -32,18 +32,16 @@ pub(crate) mod usage;
 mod watch;
 
 use std::future::Future;
-use std::path::Path;
 use std::sync::Once;
 use std::time::SystemTime;
 
-use anyhow::Context;
 use client::{Builder, Client, Consistency};
-use zeroize::Zeroizing;
 
 use self::session::Session;
 use crate::arguments::{Connection, FreshnessArgs};
 use crate::connection::Caller;
-use crate::failure::Usage;
+use crate::failure::{self, Credential, Usage};
+use crate::files::{read_certificates, read_key_pair, read_text};
 use crate::output::warn;
 use crate::validity::not_at;
 
@@ -79,14 +77,22 @@ fn connect_in(
     let (endpoints, ca) = connection.place()?;
     let mut builder = Client::builder()
         .endpoints(endpoints.split(',').map(str::trim).filter(|endpoint| !endpoint.is_empty()))
-        .ca_pem(read(ca)?);
+        .ca_pem(read_certificates(ca)?);
     if let Some(region) = &connection.region {
         builder = builder.region(region);
     }
     let wrong = |error| Usage(format!("{:#}", anyhow::Error::from(error)));
-    match connection.caller()? {
+    let caller = connection.caller()?;
+    failure::set_credential(match (session, caller) {
+        (Some(_), _) => Credential::LoginSession,
+        (None, Caller::Certificate { .. }) => Credential::Certificate,
+        (None, Caller::AccessKey(key)) if key.session_token.is_some() => Credential::SessionToken,
+        (None, Caller::AccessKey(_)) => Credential::AccessKey,
+    });
+    match caller {
         Caller::Certificate { cert, key } => {
-            let client = adjust(builder.identity_pem(&*read(cert)?, &*read(key)?)).connect().map_err(wrong)?;
+            let (chain, key) = read_key_pair(cert, key)?;
+            let client = adjust(builder.identity_pem(chain, key.expose_secret())).connect().map_err(wrong)?;
             match session {
                 Some(session) => Ok(client.in_session(&session.session_token)?),
                 None => Ok(client),
@@ -119,7 +125,7 @@ fn warn_of_unheeded(connection: &Connection) {
 fn warn_of_dates(connection: &Connection) {
     static WARNED: Once = Once::new();
     let Some(path) = &connection.cert else { return };
-    let pem = std::fs::read_to_string(path);
+    let pem = read_text(path);
     let valid = pem.ok().and_then(|pem| net::pki::validities(&pem).ok()?.into_iter().next());
     if let Some(why) = valid.and_then(|valid| not_at(SystemTime::now(), path, &valid)) {
         // The command goes on: it is the clock of the node that decides.
@@ -129,10 +135,4 @@ fn warn_of_dates(connection: &Connection) {
             ));
         });
     }
-}
-
-fn read(path: &Path) -> anyhow::Result<Zeroizing<Vec<u8>>> {
-    let bytes = std::fs::read(path).with_context(|| format!("cannot read {}", path.display()))?;
-    let text = crate::files::decode(bytes).with_context(|| format!("cannot read {}", path.display()))?;
-    Ok(Zeroizing::new(text.into_bytes()))
 }

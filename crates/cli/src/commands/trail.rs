@@ -13,7 +13,7 @@ use key_service::Barrier;
 use serde_json::{Value, json};
 use types::{ClusterId, NodeId, Timestamp};
 
-use super::{connect, read};
+use super::connect;
 use crate::OpenBarrier;
 use crate::arguments::{TrailCommand, VerifyArgs};
 use crate::output::Output;
@@ -40,7 +40,7 @@ pub(super) async fn run(command: TrailCommand, output: Output, open: OpenBarrier
 fn offline(copy: &Path, args: &VerifyArgs, open: OpenBarrier) -> anyhow::Result<NodeTrail> {
     let barrier = open(args.config.as_deref().context("--config is missing")?)?;
     let anchors = match &args.anchors {
-        Some(path) => anchors(&String::from_utf8(read(path)?.to_vec())?, &barrier)?,
+        Some(path) => anchors(&crate::files::read_text(path)?, &barrier)?,
         None => Vec::new(),
     };
     let mut extract: Box<dyn Write> = match &args.extract {
