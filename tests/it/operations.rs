@@ -8,7 +8,9 @@ use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Stdio};
+use std::time::SystemTime;
 
+use net::pki::CertificateAuthority;
 use rustix::process::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
@@ -413,6 +415,50 @@ impl Drop for Server {
     fn drop(&mut self) {
         signal(self.0.id(), Signal::KILL);
         let _reaped = self.0.wait();
+    }
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn node_from_another_ca_is_rejected_with_both_names() {
+    let cluster = Cluster::start(1).unwrap();
+    let (own, operator) = (TempDir::new().unwrap(), cluster.dir().join("operator"));
+    let import = || cluster.conclave(["cluster", "authority", "import", "node", "--dir"]).args([&operator]).run();
+    until("the cluster to have its CA", PATIENCE, || {
+        Ok(import()?.stdout.contains("Nothing was changed").then_some(()))
+    })
+    .unwrap();
+
+    let other = CertificateAuthority::create("other node CA", SystemTime::now()).unwrap();
+    fs::write(operator.join("node-ca.pem"), other.to_pem().0).unwrap();
+    fs::write(operator.join("node-ca.key"), other.to_pem().1.expose_secret()).unwrap();
+    let [client, peer] = [free_port().unwrap(), free_port().unwrap()];
+    let _server = Server::start(&cluster, &issue(&cluster, 2, &own.path().join("2"), client, peer));
+    let added = until("the new node to respond", PATIENCE, || {
+        let added = add(&cluster, 2, &format!("127.0.0.1:{peer}"), client);
+        Ok(added.stderr.contains("other node CA").then_some(added))
+    });
+    for rejected in [added.unwrap(), import().unwrap()] {
+        for part in ["other node CA", "conclave node CA", "authority rotate node"] {
+            refused_without_a_change(&cluster, &rejected, part);
+        }
+    }
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn commands_report_a_missing_quorum() {
+    let cluster = Cluster::start(3).unwrap();
+    let backups = TempDir::new().unwrap();
+    cluster.kill_9(&[2, 3]).unwrap();
+    let status = until("the status to fail", PATIENCE, || {
+        Ok(Some(cluster.conclave(["cluster", "status"]).run()?).filter(|status| status.code == REFUSED))
+    })
+    .unwrap();
+    assert!(status.stdout.contains("no answer"), "{status:?}");
+    let backup = cluster.conclave(["backup", "create", "--to"]).args([backups.path()]).run().unwrap();
+    for failed in [status, backup] {
+        assert!(failed.code == REFUSED && failed.stderr.contains("quorum"), "{failed:?}");
     }
 }
 

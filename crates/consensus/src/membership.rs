@@ -265,6 +265,11 @@ impl Inner {
                  chose another; clients have a port of their own"
                     .to_owned()
             }
+            Some(WrongServer::UntrustedCa(cas)) => format!(
+                "{cas}. It was issued from an operator directory with another node certificate authority. Run `conclave \
+                 operator issue-node --reissue` with the current directory and replace the node's tls/. If no directory \
+                 has the cluster's CA, run `conclave cluster authority rotate node` first"
+            ),
             Some(WrongServer::OtherNode) => {
                 let members = self.members();
                 let owner = members.iter().find(|(_, member)| member.peer_address == address);

@@ -19,15 +19,21 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
-use rustls::{ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme, client, version};
+use rustls::{
+    CertificateError, ClientConfig, DigitallySignedStruct, OtherError, RootCertStore, SignatureScheme, client, version,
+};
 use types::{ClusterId, NodeId};
 use x509_parser::prelude::{FromDer, X509Certificate};
 
 use crate::current::Current;
 use crate::identity::{IdentityError, PeerIdentity};
-use crate::pki::PrivateKeyPem;
+use crate::pki::{self, PrivateKeyPem};
 use crate::refused::nearest_valid;
 use crate::tls::{H2, PROVIDER, Presence, ServerTls, TlsError, certified_key, client_verifier, refused, roots};
+use crate::wrong_server::UntrustedNodeCa;
+
+/// Characters of an untrusted issuer's name that an error repeats.
+const ISSUER_CHARS: usize = 128;
 
 /// SHA-256 of a public key, as its certificate has it.
 pub type KeyDigest = [u8; 32];
@@ -79,6 +85,21 @@ impl Peering {
             let at = nearest_valid(leaf, now).filter(|_| is_pinned).ok_or(error)?;
             by_authority(at)
         })
+    }
+
+    /// Adds the names of both CAs to the error for a node of `cluster` whose issuer is not trusted. An issuer that has
+    /// the name of a trusted CA and another key fails with a bad signature.
+    fn explain(&self, error: rustls::Error, leaf: &CertificateDer<'_>, cluster: ClusterId) -> rustls::Error {
+        use CertificateError::{BadSignature, UnknownIssuer};
+        let is_untrusted = matches!(error, rustls::Error::InvalidCertificate(UnknownIssuer | BadSignature));
+        let Ok((_, certificate)) = X509Certificate::from_der(leaf) else { return error };
+        if !is_untrusted || node_of(leaf, cluster).is_err() {
+            return error;
+        }
+        let issuer = certificate.issuer().to_string().escape_debug().take(ISSUER_CHARS).collect();
+        let trusted = pki::certificates(&self.authorities().pem).unwrap_or_default();
+        let trusted = trusted.iter().map(|ca| pki::describe(ca)).collect::<Vec<_>>().join(" and ");
+        CertificateError::Other(OtherError(Arc::new(UntrustedNodeCa { issuer, trusted }))).into()
     }
 
     /// Verifies the certificate of a node that calls.
@@ -292,7 +313,7 @@ impl ServerCertVerifier for PinnedNode {
     ) -> Result<ServerCertVerified, rustls::Error> {
         let certificate = ParsedCertificate::try_from(end_entity)?;
         let peering = self.current.get();
-        peering.verify(end_entity, Some(self.expected.node), now, |at| {
+        let verified = peering.verify(end_entity, Some(self.expected.node), now, |at| {
             client::verify_server_cert_signed_by_trust_anchor(
                 &certificate,
                 &peering.authorities().roots,
@@ -300,7 +321,8 @@ impl ServerCertVerifier for PinnedNode {
                 at,
                 self.algorithms.all,
             )
-        })?;
+        });
+        verified.map_err(|error| peering.explain(error, end_entity, self.expected.cluster))?;
         let found = node_of(end_entity, self.expected.cluster).map_err(refused)?;
         if found != self.expected {
             return Err(refused(IdentityError::OtherNode));

@@ -8,12 +8,23 @@ use rustls::{CertificateError, OtherError};
 use crate::identity::IdentityError;
 
 /// A server that proves itself, and is not the one that was dialled.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum WrongServer {
     /// A server whose certificate is of another authority, such as that of the other port.
     Stranger,
     /// Another node of the cluster.
     OtherNode,
+    /// A server that claims to be a node of the cluster, with a certificate from a CA that is not trusted.
+    UntrustedCa(UntrustedNodeCa),
+}
+
+/// The CAs involved when a node certificate of this cluster fails verification.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("its certificate was issued by the node CA \"{issuer}\", but the cluster trusts only {trusted}")]
+pub struct UntrustedNodeCa {
+    /// The issuer that the certificate names. The peer chose it, so it is escaped and limited in length.
+    pub(crate) issuer: String,
+    pub(crate) trusted: String,
 }
 
 impl WrongServer {
@@ -37,9 +48,10 @@ impl WrongServer {
     fn of_certificate(refusal: &CertificateError) -> Option<Self> {
         match refusal {
             CertificateError::UnknownIssuer => Some(Self::Stranger),
-            CertificateError::Other(OtherError(why)) => {
-                (why.downcast_ref() == Some(&IdentityError::OtherNode)).then_some(Self::OtherNode)
-            }
+            CertificateError::Other(OtherError(why)) => match why.downcast_ref::<UntrustedNodeCa>() {
+                Some(untrusted) => Some(Self::UntrustedCa(untrusted.clone())),
+                None => (why.downcast_ref() == Some(&IdentityError::OtherNode)).then_some(Self::OtherNode),
+            },
             _ => None,
         }
     }

@@ -13,7 +13,7 @@ use zeroize::Zeroizing;
 use super::connect;
 use super::secret::{date, day};
 use crate::arguments::{AuthorityArgs, AuthorityCommand, ClientCaArgs, ClientCaCommand};
-use crate::files::read_text;
+use crate::files::read_certificates;
 use crate::operator::Authorities;
 use crate::output::Output;
 
@@ -53,7 +53,14 @@ async fn import(args: AuthorityArgs, output: Output) -> anyhow::Result<()> {
     let (role, directory) = (authority.role(), Authorities::find(dir, connection.ca.as_deref())?);
     let client = connect(&connection)?;
     if let Some(known) = status_of(&client, role).await? {
-        return tell(&known, output);
+        let changed = directory.reconcile(role, &known.certificate)?;
+        let outcome = if changed { "The operator directory now has it too" } else { "Nothing was changed" };
+        let mut json = authority_json(&known);
+        json["changed"] = changed.into();
+        return output.print(&json, |out| {
+            writeln!(out, "the cluster has {} authority {} already. {outcome}", known.authority, known.number)?;
+            write_authority(out, &known)
+        });
     }
     let present = directory.present(role)?;
     give(&client, role, &present).await?;
@@ -78,7 +85,14 @@ async fn rotate(args: AuthorityArgs, output: Output) -> anyhow::Result<()> {
 async fn drop_former(args: AuthorityArgs, output: Output) -> anyhow::Result<()> {
     let AuthorityArgs { authority, dir, connection } = args;
     let (client, role) = (connect(&connection)?, authority.role());
-    let former = status_of(&client, role).await?.and_then(|status| status.former);
+    let before = client.certificates().await?;
+    let former = before.authorities.into_iter().find(|it| it.authority == role.name()).and_then(|it| it.former);
+    // Nodes of release 0.2.0 do not check this themselves.
+    anyhow::ensure!(
+        former.is_none() || !before.certificates.is_empty(),
+        "no node has reported its certificates yet, so the previous CA may still be in use. Retry in a few seconds. \
+         Nothing was changed"
+    );
     client.drop_authority(role.name()).await?;
     let directory = Authorities::find(dir, connection.ca.as_deref()).ok();
     if let (Some(former), Some(directory)) = (former, &directory) {
@@ -92,6 +106,9 @@ async fn drop_former(args: AuthorityArgs, output: Output) -> anyhow::Result<()> 
     let is_external = |certificate: &NodeCertificate| certificate.kind == "server" && certificate.renews_ms.is_none();
     let bundle = match directory {
         None => Err("Run the command again with --dir, the operator directory"),
+        Some(_) if !status.waits_for.is_empty() => {
+            Err("A node has not reported a certificate from the current CA yet. Run the command again")
+        }
         Some(_) if client.certificates().await?.certificates.iter().any(is_external) => {
             Err("A node uses a server certificate that the cluster did not issue, so the file was not changed. Give \
                  clients server-ca.pem or your own CA instead")
@@ -139,7 +156,7 @@ pub(super) async fn client_ca(command: ClientCaCommand, output: Output) -> anyho
         ClientCaCommand::Add(args) => (args, true),
         ClientCaCommand::Remove(args) => (args, false),
     };
-    let text = read_text(&certificate)?;
+    let text = read_certificates(&certificate)?;
     // `client-ca.pem` may also list the server CA. The cluster rejects anything but one CA certificate.
     let mut client_cas = pki::certificates(&text).unwrap_or_default();
     client_cas.retain(|authority| pki::may_sign_clients(authority));

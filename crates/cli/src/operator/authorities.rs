@@ -48,6 +48,32 @@ impl Authorities {
         authority(&certificate, &key)
     }
 
+    /// Checks that the directory has the CA that the cluster uses, given in PEM. If an interrupted import or rotation
+    /// left that CA pending, installs it and returns true.
+    ///
+    /// # Errors
+    /// Names both CAs if they differ.
+    pub(crate) fn reconcile(&self, role: AuthorityRole, of_cluster: &str) -> anyhow::Result<bool> {
+        let [certificate, key] = self.files(role);
+        let pending = next_to(&certificate);
+        if pending.exists() && pki::have_one_key(&files::read_certificates(&pending)?, of_cluster) {
+            self.settle(role, &authority(&pending, &next_to(&key))?)?;
+            return Ok(true);
+        }
+        let own = certificate.exists().then(|| files::read_certificates(&certificate)).transpose()?;
+        if own.as_ref().is_some_and(|own| pki::have_one_key(own, of_cluster)) {
+            return Ok(false);
+        }
+        let own = own.map_or_else(|| "does not exist".to_owned(), |own| format!("is {}", pki::describe(&own)));
+        let (name, dir) = (role.name(), self.0.0.display());
+        anyhow::bail!(
+            "the cluster already has the {name} CA {}, and {} {own}. Use the operator directory that has the cluster's \
+             CA, or give both a new one with `conclave cluster authority rotate {name} --dir {dir}`. Nothing was changed",
+            pki::describe(of_cluster),
+            certificate.display(),
+        )
+    }
+
     /// The authority that is to follow. It takes its place with [`Self::settle`].
     ///
     /// # Errors
@@ -100,7 +126,9 @@ impl Authorities {
         if pki::certificates(server_ca)?.iter().any(is_known) {
             return Ok(());
         }
-        files::replace(&self.0.client_ca(), Access::Public, (known + server_ca).as_bytes())
+        // Other TLS libraries lose a certificate that starts on the last line of the previous one.
+        let bundle = format!("{}\n{server_ca}", known.trim_end());
+        files::replace(&self.0.client_ca(), Access::Public, bundle.as_bytes())
     }
 
     /// Takes a former authority of client ports out of `client-ca.pem`, if it is there.
@@ -108,7 +136,7 @@ impl Authorities {
     /// # Errors
     /// When the file cannot be read or written.
     pub(crate) fn forget(&self, former: &str) -> anyhow::Result<()> {
-        let known = pki::certificates(&read_text(&self.0.client_ca())?)?;
+        let known = pki::certificates(&files::read_certificates(&self.0.client_ca())?)?;
         let left: Vec<&str> =
             known.iter().filter(|known| !pki::have_one_key(known, former)).map(String::as_str).collect();
         if left.is_empty() || left.len() == known.len() {
@@ -124,7 +152,7 @@ impl Authorities {
     /// A file that cannot be read or written.
     pub(crate) fn trust_only(&self, server_ca: &str) -> anyhow::Result<PathBuf> {
         let path = self.0.client_ca();
-        let mut bundle = pki::certificates(&read_text(&path)?)?;
+        let mut bundle = pki::certificates(&files::read_certificates(&path)?)?;
         if pki::may_sign_authorities(&bundle[0])? {
             bundle[0] = authority(&path, &self.0.client_ca_key())?.restricted_to_clients()?;
             bundle.retain(|known| !pki::have_one_key(known, server_ca));
@@ -192,5 +220,21 @@ mod tests {
         authorities.forget(&text(&alone)).unwrap();
         authorities.forget(&before).unwrap();
         assert_eq!(read_text(&operator.client_ca()).unwrap(), before);
+    }
+
+    #[test]
+    fn directory_is_compared_with_the_ca_of_the_cluster() {
+        let temp = tempfile::tempdir().unwrap();
+        let authorities = Authorities::find(Some(operator(temp.path()).0), None).unwrap();
+        let role = AuthorityRole::Node;
+        let first = text(&authorities.present(role).unwrap());
+        assert!(!authorities.reconcile(role, &first).unwrap());
+
+        let pending = text(&authorities.next(role, SystemTime::now()).unwrap());
+        assert!(authorities.reconcile(role, &pending).unwrap());
+        let error = authorities.reconcile(role, &first).unwrap_err().to_string();
+        for part in [pki::describe(&first), pki::describe(&pending), "authority rotate node".to_owned()] {
+            assert!(error.contains(&part), "{error}");
+        }
     }
 }
