@@ -302,7 +302,7 @@ fn listen(
         port: tls.port(),
         app,
         exchange,
-        http: http(&limits),
+        http: https(&limits),
         limits,
         room,
         stats: stats.clone(),
@@ -594,6 +594,14 @@ enum HandshakeError {
     Identity(#[from] IdentityError),
     #[error("{0}")]
     Exchange(#[source] ExchangeError),
+}
+
+/// Header names are case-insensitive, but some AWS clients have their own HTTP parser that knows only AWS's spelling.
+/// MongoDB's libmongocrypt, for example, requires `Content-Length`.
+fn https(limits: &ListenerLimits) -> auto::Builder<TokioExecutor> {
+    let mut http = http(limits);
+    http.http1().title_case_headers(true);
+    http
 }
 
 fn http(limits: &ListenerLimits) -> auto::Builder<TokioExecutor> {

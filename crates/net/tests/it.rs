@@ -693,6 +693,19 @@ async fn a_request_that_is_far_too_large_is_answered_all_the_same() {
 }
 
 #[tokio::test]
+async fn http1_header_names_are_title_case() {
+    let pki = Pki::new();
+    let server = start(pki.client_port(), ListenerLimits::client()).await;
+    let mut stream = tls_stream(server.address, &dial(&pki.clients, None)).await.unwrap();
+    stream.write_all(b"GET /who HTTP/1.1\r\nhost: localhost\r\n\r\n").await.unwrap();
+    let mut head = String::new();
+    while !head.ends_with("\r\n\r\n") {
+        head.push(timeout(PATIENCE, stream.read_u8()).await.unwrap().unwrap().into());
+    }
+    assert!(head.contains("\r\nContent-Length: "), "{head}");
+}
+
+#[tokio::test]
 async fn a_panic_ends_its_connection_only() {
     let pki = Pki::new();
     let server = start(pki.client_port(), ListenerLimits::client()).await;
