@@ -21,6 +21,7 @@ mod query;
 mod respond;
 mod signed_calls;
 mod sigv4;
+mod unsupported;
 
 pub use front::handler;
 pub use signed_calls::take_signatures;

@@ -5,7 +5,7 @@ use http::{HeaderMap, Method, Uri};
 use types::{ApiError, ErrorCode};
 
 use crate::aws_service::{AwsService, Protocol};
-use crate::query;
+use crate::{query, unsupported};
 
 /// The type of requests and of answers in JSON.
 pub(crate) const MEDIA_TYPE: &str = "application/x-amz-json-1.1";
@@ -13,9 +13,6 @@ pub(crate) const MEDIA_TYPE: &str = "application/x-amz-json-1.1";
 pub(crate) const MEDIA_TYPE_10: &str = "application/x-amz-json-1.0";
 /// The path of CloudWatch's requests in CBOR, before the name of the operation.
 const CBOR_PATH: &str = "/service/GraniteServiceVersion20100801/operation/";
-/// Advice for a program whose one endpoint has led its requests to other services of AWS here.
-const OTHER_SERVICE: &str = "The X-Amz-Target header names no operation of this service. If the program uses other \
-                             services of AWS too, set AWS_ENDPOINT_URL_SECRETS_MANAGER instead of AWS_ENDPOINT_URL.";
 /// The type of forms.
 const FORM_MEDIA_TYPE: &str = "application/x-www-form-urlencoded";
 
@@ -102,13 +99,8 @@ impl Operation {
     /// Serialization when it names none, UnknownOperation when it names none of ours.
     pub(crate) fn of_form(form: &[u8]) -> Result<Self, ApiError> {
         let query::Named { action, version } = query::named(form)?;
-        AwsService::of_version(&version).and_then(|service| Self::named(service, &action)).ok_or_else(|| {
-            let text = match [&action, &version].into_iter().all(|text| is_harmless(text)) {
-                true => format!("Could not find operation {action} for version {version}"),
-                false => "Could not find the operation for the version".to_owned(),
-            };
-            ApiError::new(ErrorCode::UnknownOperation, text)
-        })
+        let operation = AwsService::of_version(&version).and_then(|service| Self::named(service, &action));
+        operation.ok_or_else(|| unsupported::of_form(&action, &version))
     }
 
     /// The operation that a request in JSON or in CBOR is for.
@@ -123,13 +115,17 @@ impl Operation {
             return match Self::named(AwsService::CloudWatch, name) {
                 Some(operation) if is_cbor => Ok(operation),
                 Some(_) => unknown("A request to this path needs the header smithy-protocol: rpc-v2-cbor."),
-                None => unknown("The path names no operation of this service."),
+                None => Err(unsupported::of_target(Some((AwsService::CloudWatch, name)))),
             };
         }
         if method != Method::POST || !is_root(uri) {
             return unknown("Every operation is a POST to the path /.");
         }
         let target = target(headers);
+        // Other services have other media types, so this comes first.
+        if target.is_none() && headers.contains_key("x-amz-target") {
+            return Err(unsupported::of_target(None));
+        }
         if target.is_some_and(|(service, _)| service == AwsService::CloudWatch) {
             if !media_type_is(headers, MEDIA_TYPE_10) {
                 return unknown("The Content-Type of a request to CloudWatch is application/x-amz-json-1.0.");
@@ -140,7 +136,7 @@ impl Operation {
         if headers.get_all("x-amz-target").iter().count() != 1 {
             return unknown("The request names no operation: it needs one X-Amz-Target header.");
         }
-        target.and_then(|(service, name)| Self::named(service, name)).map_or_else(|| unknown(OTHER_SERVICE), Ok)
+        target.and_then(|(service, name)| Self::named(service, name)).ok_or_else(|| unsupported::of_target(target))
     }
 }
 
@@ -153,11 +149,6 @@ pub(crate) fn target(headers: &HeaderMap) -> Option<(AwsService, &str)> {
 /// Returns whether a request is for `/`. A client whose endpoint ends with a slash asks for `//`, and signs `/`.
 fn is_root(uri: &Uri) -> bool {
     uri.path().starts_with('/') && uri.path().bytes().all(|byte| byte == b'/')
-}
-
-/// Returns whether an error may repeat the text.
-fn is_harmless(text: &str) -> bool {
-    text.len() <= 64 && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
 }
 
 fn media_type_is(headers: &HeaderMap, expected: &str) -> bool {

@@ -1,0 +1,101 @@
+//! Errors for operations and services of AWS that Conclave does not implement.
+//!
+//! No message may advise a setting that sends requests for one of Conclave's services to AWS, because those requests
+//! carry secret values and tokens.
+
+use types::{ApiError, ErrorCode};
+
+use crate::aws_service::AwsService;
+
+/// The longest name that an error repeats.
+const QUOTED_BYTES: usize = 64;
+
+const OTHER_SERVICE: &str = "Conclave implements only Secrets Manager, KMS, IAM, STS, CloudTrail, CloudWatch, \
+                             CloudWatch Logs and SNS. If the program needs another service, keep AWS_ENDPOINT_URL and \
+                             give that service an endpoint of its own, such as AWS_ENDPOINT_URL_SSM.";
+
+/// The error for a JSON or CBOR request. `target` is `None` for a service that Conclave does not implement.
+pub(crate) fn of_target(target: Option<(AwsService, &str)>) -> ApiError {
+    let message = match target {
+        Some((service, name)) => {
+            let name = if may_quote(name) { name } else { "of that name" };
+            format!("Conclave has no operation {name} in {}.{}", service.signing_name(), reason(service, name))
+        }
+        None => format!("The X-Amz-Target header names no operation of Conclave. {OTHER_SERVICE}"),
+    };
+    ApiError::new(ErrorCode::UnknownOperation, message)
+}
+
+/// The error for a request of the Query protocol. Its first sentence is AWS's.
+pub(crate) fn of_form(action: &str, version: &str) -> ApiError {
+    let mut message = match may_quote(action) && may_quote(version) {
+        true => format!("Could not find operation {action} for version {version}"),
+        false => "Could not find the operation for the version".to_owned(),
+    };
+    if AwsService::of_version(version).is_none() {
+        message = format!("{message}. {OTHER_SERVICE}");
+    }
+    ApiError::new(ErrorCode::UnknownOperation, message)
+}
+
+/// Explains why an operation is missing, in a sentence that starts with a space. Empty if there is no known reason.
+fn reason(service: AwsService, operation: &str) -> &'static str {
+    match (service, operation) {
+        (
+            AwsService::Kms,
+            "Decapsulate"
+            | "DeriveSharedSecret"
+            | "Encapsulate"
+            | "GenerateDataKeyPair"
+            | "GenerateDataKeyPairWithoutPlaintext"
+            | "GenerateMac"
+            | "GetPublicKey"
+            | "Sign"
+            | "Verify"
+            | "VerifyMac",
+        ) => " It has only symmetric encryption keys, which cannot sign, compute MACs or agree on keys.",
+        (AwsService::Kms, "DeleteImportedKeyMaterial" | "GetParametersForImport" | "ImportKeyMaterial") => {
+            " The cluster generates all key material and imports none."
+        }
+        (AwsService::Kms, "ReplicateKey" | "UpdatePrimaryRegion") => " Each key belongs to one region.",
+        (AwsService::Kms, "GetKeyLastUsage") => " Find the uses of a key with `conclave audit lookup`.",
+        (AwsService::Kms, _) if operation.contains("CustomKeyStore") => " It has no custom key stores.",
+        (AwsService::Logs, _) => {
+            " The only log group is the audit trail, conclave/cloudtrail. It is read-only; search it with FilterLogEvents."
+        }
+        (AwsService::CloudTrail, _) => " Search the audit trail with LookupEvents.",
+        _ => "",
+    }
+}
+
+/// Returns whether an error may repeat a text from the request.
+fn may_quote(text: &str) -> bool {
+    text.len() <= QUOTED_BYTES && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn missing_operation_has_a_reason_and_no_endpoint_advice() {
+        for (service, name, reason) in [
+            (AwsService::Kms, "GetPublicKey", "symmetric"),
+            (AwsService::Kms, "DescribeCustomKeyStores", "custom key stores"),
+            (AwsService::Logs, "StartQuery", "FilterLogEvents"),
+            (AwsService::CloudWatch, "PutDashboard", "monitoring"),
+        ] {
+            let message = of_target(Some((service, name))).message;
+            assert!(message.contains(name) && message.contains(reason) && !message.contains("AWS_"), "{message}");
+        }
+        assert!(!of_form("AssumeRoleWithSAML", "2011-06-15").message.contains("AWS_"));
+        assert!(!of_target(Some((AwsService::Kms, "<script>"))).message.contains("script"));
+    }
+
+    #[test]
+    fn other_service_keeps_the_default_endpoint_on_conclave() {
+        for error in [of_target(None), of_form("DescribeInstances", "2016-11-15")] {
+            assert!(error.message.contains("keep AWS_ENDPOINT_URL and"), "{error}");
+        }
+    }
+}
