@@ -362,6 +362,7 @@ const RECORDED: &[&str] = &[
     "metricNamespace",
     "metricTransformations",
     "metricValue",
+    "resourceArn",
     "startTime",
     "trailNameList",
 ];

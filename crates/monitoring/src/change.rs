@@ -6,7 +6,9 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 
 use serde_json::{Value, json};
-use state::{Alarm, AlarmChange, AlarmEdit, AlarmState, MissingData, NewAlarmState, NoticeText, Watched};
+use state::{
+    Alarm, AlarmChange, AlarmEdit, AlarmState, MissingData, NewAlarmState, NoticeText, PublishDecision, Watched,
+};
 use types::Timestamp;
 
 use crate::words::{COMPARISONS, MISSING_DATA, long_name, with_offset, word_of};
@@ -27,7 +29,7 @@ pub struct NewState {
 
 impl NewState {
     /// The edit that gives an alarm this state. `message_id` is drawn by the caller.
-    pub fn edit(self, alarm: &Alarm, message_id: String, now: Timestamp) -> AlarmEdit {
+    pub fn edit(self, alarm: &Alarm, message_id: String, now: Timestamp, decisions: Vec<PublishDecision>) -> AlarmEdit {
         let told = |value: AlarmState, reason: &str, data: Option<&str>| {
             let mut state = json!({ "stateValue": value.name(), "stateReason": reason });
             if let Some(data) = data.and_then(|data| serde_json::from_str::<Value>(data).ok()) {
@@ -53,6 +55,7 @@ impl NewState {
             reason_data: self.data.map(Into::into),
             history_data: history_data.to_string().into(),
             text,
+            decisions,
         }))
     }
 

@@ -455,6 +455,8 @@ actions! {
     GetTopicAttributes = "sns:GetTopicAttributes", Reader;
     /// Changes a topic.
     SetTopicAttributes = "sns:SetTopicAttributes", Operator;
+    /// Changes the policy of a topic. CreateTopic and SetTopicAttributes need it in addition to their own action.
+    AddTopicPermission = "sns:AddPermission", Root;
     /// Adds a receiver to a topic.
     Subscribe = "sns:Subscribe", Operator;
     /// Takes a receiver off a topic.
@@ -479,6 +481,8 @@ actions! {
     DescribeLogGroups = "logs:DescribeLogGroups", Reader;
     /// Names its stream.
     DescribeLogStreams = "logs:DescribeLogStreams", Reader;
+    /// Lists the tags of the log group, which has none.
+    ListLogGroupTags = "logs:ListTagsForResource", Reader;
     /// Reads its records, the oldest one first.
     FilterLogEvents = "logs:FilterLogEvents", Reader;
     /// Makes or changes a metric filter.

@@ -251,7 +251,7 @@ impl<'a> Basis<'_, 'a> {
         }
         let own = self.own(Limits::OfBoundaryAndSession);
         // A key or a role that does not even let its account decide is closed to the policies of the account.
-        let is_closed = named.is_none() && rule != Rule::Ordinary;
+        let is_closed = named.is_none() && matches!(rule, Rule::KeyPolicy | Rule::Trust);
         if own.is_allowed() && is_closed { lacks(Layer::Resource) } else { own }
     }
 

@@ -57,6 +57,8 @@ pub struct ResourceLayer<'a> {
 pub enum Rule {
     /// In its own account either may allow.
     Ordinary,
+    /// A topic: like an ordinary resource, but a Deny in its policy also applies to the root of its account.
+    Topic,
     /// A key: its policy must allow. The policies of a subject count only as far as the key's policy allows the
     /// subject's account.
     KeyPolicy,

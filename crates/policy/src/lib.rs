@@ -32,6 +32,7 @@ mod scope;
 mod simulate;
 mod subject;
 mod template;
+mod topic;
 mod value;
 mod web_identity;
 
@@ -54,4 +55,5 @@ pub use simulate::{
     simulate_pairs,
 };
 pub use subject::{Subject, SubjectKind};
+pub use topic::AlarmMessage;
 pub use web_identity::{is_github_issuer, is_reserved_issuer};

@@ -61,10 +61,10 @@ use crate::monitoring::{
     CreateTopic, DeleteAlarms, DeleteMetricFilter, DeleteTopic, DescribeAlarmHistory, DescribeAlarms,
     DescribeAlarmsForMetric, DescribeLogGroups, DescribeLogStreams, DescribeMetricFilters, DisableAlarmActions,
     EnableAlarmActions, FilterLogEvents, GetMetricData, GetMetricStatistics, GetSubscriptionAttributes,
-    GetTopicAttributes, GetUsageReport, ListAlarmTags, ListMetrics, ListSubscriptions, ListSubscriptionsByTopic,
-    ListTopicTags, ListTopics, Publish, PutCompositeAlarm, PutMetricAlarm, PutMetricData, PutMetricFilter,
-    SetAlarmState, SetSubscriptionAttributes, SetTopicAttributes, TagAlarm, TagTopic, TestMetricFilter, Unsubscribe,
-    UntagAlarm, UntagTopic,
+    GetTopicAttributes, GetUsageReport, ListAlarmTags, ListLogGroupTags, ListMetrics, ListSubscriptions,
+    ListSubscriptionsByTopic, ListTopicTags, ListTopics, Publish, PutCompositeAlarm, PutMetricAlarm, PutMetricData,
+    PutMetricFilter, SetAlarmState, SetSubscriptionAttributes, SetTopicAttributes, TagAlarm, TagTopic,
+    TestMetricFilter, Unsubscribe, UntagAlarm, UntagTopic,
 };
 use crate::quotas::{ListQuotas, SetQuota};
 use crate::record::TurnedAway;
@@ -756,6 +756,7 @@ use_cases! {
         read ListTopicTags;
         read DescribeLogGroups;
         read DescribeLogStreams;
+        read ListLogGroupTags;
         write PutMetricFilter;
         read DescribeMetricFilters;
         write DeleteMetricFilter;

@@ -270,9 +270,9 @@ commands! {
         /// The result of a backup.
         NoteBackup from 2: |state, _, command| state.note_backup(command);
         /// Changes of alarms.
-        EditAlarms from 2: |state, by, command| state.edit_alarms(by.index, command);
+        EditAlarms from level: |state, by, command| state.edit_alarms(by.index, command);
         /// A change of a topic.
-        PutTopic from 2: |state, by, command| state.put_topic(by.index, command);
+        PutTopic from level: |state, by, command| state.put_topic(by.index, command);
         /// A message for a topic.
         Publish from 2: |state, _, command| state.publish(command);
         /// Messages that receivers have got.

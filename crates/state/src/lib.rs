@@ -149,8 +149,9 @@ pub use monitoring::{
     Alarm, AlarmChange, AlarmEdit, AlarmEvent, AlarmEventKind, AlarmState, AlarmStatus, AlarmTerms, Comparison,
     CountRecords, CountedCalls, Datum, Delivery, Dimension, EditAlarms, FilterTerms, MessageAttribute, Meter, Metric,
     MetricFilter, MetricWatch, MissingData, Monitoring, NewAlarm, NewAlarmState, NoteDeliveries, Notice, NoticeText,
-    Point, Points, Publish, PutMetricFilter, PutPoints, PutTopic, Series, SeriesKind, Stretch, Subscription,
-    TidyMonitoring, Topic, TopicTerms, Trial, Usage, UsageAmounts, UsageGroup, UsageRow, Watched, WeightedValue,
+    Point, Points, Publish, PublishDecision, PutMetricFilter, PutPoints, PutTopic, Series, SeriesKind, Stretch,
+    Subscription, TidyMonitoring, Topic, TopicTerms, Trial, Usage, UsageAmounts, UsageGroup, UsageRow, Watched,
+    WeightedValue,
 };
 pub use outcome::{Applied, Outcome, Refusal};
 pub use past::PastRotations;

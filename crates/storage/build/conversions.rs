@@ -61,6 +61,7 @@ const PAIRS: &[(&str, &str, &str)] = &[
     ("counter", "nonce", "boot"),
     ("first", "nonces", "boots"),
     ("kms_key_id", "given_key", "kms_key_id"),
+    ("policy_text", "policy_principals", "policy"),
     ("state", "ends_ms", "state"),
     ("text", "principals", "document"),
     ("user", "enabled_ms", "enabled"),

@@ -54,7 +54,7 @@ impl Terms {
 fn terms_on(view: &View<'_>, action: Action, object: &Object<'_>) -> Option<Terms> {
     if accounts::denied(view, action, object, None).is_some() {
         return None;
-    } else if is_unlimited(view, object) {
+    } else if is_unlimited(view, action, object) {
         return Some(Terms { conditions: Vec::new(), reason: AS_ROOT.to_owned() });
     }
     let arn = view.principal.arn();

@@ -90,6 +90,7 @@ pub(super) fn of<'v>(view: &'v View<'_>, object: &'v Object<'v>) -> Context<'v> 
         Object::Role(role) => conditions.tags("aws:ResourceTag/", role.role.map_or(&[], |role| role.tags.as_slice())),
         Object::Secret(secret) => of_secret(&mut conditions, secret, view),
         Object::Key(key) => of_key(&mut conditions, key, view),
+        Object::Topic { topic, .. } => conditions.tags("aws:ResourceTag/", &topic.terms.tags),
         Object::Named { tags, .. } => conditions.tags("aws:ResourceTag/", tags),
     }
     context

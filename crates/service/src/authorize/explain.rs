@@ -90,7 +90,7 @@ fn explain_one(
     if let Some(denied) = accounts::denied(view, action, object, None).or_else(in_scope) {
         return Ok(without_policies(Outcome::ImplicitDeny, denied.decision.layer, denied.error.message.into_owned()));
     }
-    if is_unlimited(view, object) {
+    if is_unlimited(view, action, object) {
         let reason = "because the root of the account has every permission on what is its own";
         return Ok(without_policies(Outcome::Allow, Layer::Root, reason.to_owned()));
     }

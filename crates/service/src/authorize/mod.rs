@@ -27,6 +27,7 @@ mod object;
 mod saved;
 mod secrets;
 mod sessions;
+mod topics;
 
 use std::collections::BTreeMap;
 use std::ops::Deref;
@@ -46,6 +47,7 @@ pub use policy::Action;
 pub(crate) use saved::{PlannedSecret, SavedSecret, no_policy};
 pub(crate) use secrets::{CurrentValue, on_their_secret};
 pub(crate) use sessions::{RoleObject, may_assume_with_web_identity};
+pub(crate) use topics::authorize_alarm;
 
 use crate::door::View;
 use crate::shape::SecretTarget;
@@ -55,6 +57,8 @@ use crate::work::too_much;
 const RESOURCE_POLICY: &str = "resource policy";
 /// The name of a key's policy in decisions.
 const KEY_POLICY: &str = "key policy";
+/// The name of a topic's policy in decisions.
+const TOPIC_POLICY: &str = "topic policy";
 const DEFAULT_KEY_ABROAD: &str = "You can't access a secret from a different AWS account if you encrypt the secret \
                                   with the default KMS service key.";
 
@@ -337,7 +341,7 @@ fn decide<'v>(
         let decision = Decision::without_policy(Effect::Deny, policy::Layer::Session);
         return Err(Denied { decision, error });
     }
-    if is_unlimited(view, object) {
+    if is_unlimited(view, action, object) {
         return Ok(Decision::without_policy(Effect::Allow, policy::Layer::Root));
     }
     let arn = view.principal.arn();
@@ -387,12 +391,16 @@ fn decide<'v>(
 }
 
 /// Returns whether no policy is asked.
-fn is_unlimited(view: &View<'_>, object: &Object<'_>) -> bool {
+fn is_unlimited(view: &View<'_>, action: Action, object: &Object<'_>) -> bool {
     match (&view.principal, object) {
-        // The policies of keys and the trust policies of roles limit everybody. All other policies limit everybody
-        // except the root of the account.
+        // The policies of keys and topics and the trust policies of roles limit everybody. All other policies limit
+        // everybody except the root of the account.
         (Principal::Root(_), Object::Key(_) | Object::Role(_)) => false,
         (Principal::Root(_), _) if !view.is_at_home() => false,
+        // Root can always read and replace a topic policy, so that no policy locks the account out.
+        (Principal::Root(_), Object::Topic { topic, .. }) if topic.terms.policy.is_some() => {
+            matches!(action, Action::GetTopicAttributes | Action::SetTopicAttributes | Action::AddTopicPermission)
+        }
         (Principal::Root(_), _) | (_, Object::Nothing) => true,
         (_, _) => false,
     }
@@ -484,6 +492,10 @@ fn resource_layer(view: &View<'_>, object: &Object<'_>) -> Option<HeldLayer> {
         Object::Role(object) => {
             let (owner, policy) = (object.owner(view.namespace.account), object.role.map(|role| role.trust.parsed()));
             Some(HeldLayer { owner, rule: Rule::Trust, name: TRUST_POLICY, policy })
+        }
+        Object::Topic { topic, .. } => {
+            let policy = Some(topic.terms.policy.as_ref()?.parsed());
+            Some(HeldLayer { owner: topic.home.account, rule: Rule::Topic, name: TOPIC_POLICY, policy })
         }
         Object::Any | Object::Secret(_) | Object::Key(_) | Object::Named { .. } | Object::Nothing => None,
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use audit::Resource;
 use policy::Policy;
-use state::{EncryptionKey, Grant, GrantTerms, Secret};
+use state::{EncryptionKey, Grant, GrantTerms, Secret, Topic};
 use types::{AliasName, Namespace, Tag};
 
 use super::sessions::RoleObject;
@@ -25,6 +25,13 @@ pub(crate) enum Object<'v> {
     Key(KeyObject<'v>),
     /// A role that is to be assumed, or what would be one.
     Role(RoleObject<'v>),
+    /// An existing topic.
+    Topic {
+        /// The ARN.
+        arn: &'v str,
+        /// The topic.
+        topic: &'v Topic,
+    },
     /// An alias of a key, an identity, or what else has an ARN and no policy of its own.
     Named {
         /// The ARN.
@@ -44,6 +51,7 @@ impl Object<'_> {
             Self::Secret(secret) => Some(&secret.arn),
             Self::Key(key) => Some(&key.arn),
             Self::Role(role) => Some(&role.arn),
+            Self::Topic { arn, .. } => Some(arn),
             Self::Named { arn, .. } => Some(arn),
         }
     }

@@ -40,6 +40,7 @@ impl Read for ExplainDecision {
         match &object {
             Object::Secret(_) => must_be_allowed(&own, Action::GetResourcePolicy, &object, given).map(drop)?,
             Object::Key(_) => must_be_allowed(&own, Action::GetKeyPolicy, &object, given).map(drop)?,
+            Object::Topic { .. } => must_be_allowed(&own, Action::GetTopicAttributes, &object, given).map(drop)?,
             Object::Role(RoleObject { arn, role }) => {
                 let tags = role.map_or(&[][..], |role| &role.tags);
                 let role = Object::Named { arn: arn.as_ref().into(), tags };
@@ -72,6 +73,10 @@ fn object<'v>(asked: &'v AskedObject, view: &'v View<'_>) -> Object<'v> {
         }
         AskedObject::Key(target) => Object::Key(KeyObject::of(target, view)),
         AskedObject::Arn(arn) => {
+            let topic = state.monitoring().topic_by_arn(&view.namespace, arn);
+            if let Some(topic) = topic.filter(|topic| topic.terms.policy.is_some()) {
+                return Object::Topic { arn, topic };
+            }
             let id = state.id_of_arn(arn);
             let of_user = id.and_then(|id| state.user(&id)).map(|user| user.tags.as_slice());
             let of_role = || id.and_then(|id| state.role(&id)).map(|role| role.tags.as_slice());

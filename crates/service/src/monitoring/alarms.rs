@@ -10,8 +10,9 @@ use types::{AccountId, ApiError, ErrorCode, Namespace, Region};
 use super::rules::{changed_parents, check_rule, check_unreferenced};
 use super::shape::{self, NAME, refused};
 use super::subject::{On, Subject};
+use super::topic_policy::state_edits;
 use super::topics::is_topic_name;
-use super::{new_id, plain_write, use_case};
+use super::{plain_write, use_case};
 use crate::api::monitoring::{
     DeleteAlarmsInput, DisableAlarmActionsInput, EnableAlarmActionsInput, PutCompositeAlarmInput, PutMetricAlarmInput,
     SetAlarmStateInput,
@@ -222,7 +223,7 @@ fn set_state(request: &On<NewState>, view: &View<'_>) -> Result<Option<Command>,
     // Composite alarms follow in the same change, so that they miss no state that lasts only a moment.
     let parents = changed_parents(alarm, request.asked.value, view);
     let changes = [(alarm.clone(), request.asked.clone())].into_iter().chain(parents);
-    Ok(edit(view, changes.map(|(alarm, next)| next.edit(&alarm, new_id(), view.now)).collect()))
+    Ok(edit(view, state_edits(changes, view)))
 }
 
 fn named(names: Option<Vec<String>>, home: &Namespace) -> Result<Named, ApiError> {

@@ -18,8 +18,9 @@ use tasks::{FairPool, PoolLimits};
 use tokio::task::{self, JoinSet};
 use types::{AccountId, Namespace, Steps, Timestamp, limits};
 
+use super::propose;
+use super::topic_policy::state_edit;
 use super::workers::Workers;
-use super::{new_id, propose};
 use crate::door::Door;
 use crate::replicated::Replicated;
 
@@ -194,7 +195,7 @@ fn take_turn(
         };
         turn.take(ALARM_STEPS - steps.left());
         if let Some(next) = result.unwrap_or_else(|OverBudget| over_budget(alarm)) {
-            let edits = vec![next.edit(alarm, new_id(), now)];
+            let edits = vec![state_edit(all, alarm, next, now, &turn)];
             changes.push(Command::EditAlarms(EditAlarms { home: home.clone(), edits }));
         }
     }

@@ -29,6 +29,7 @@ mod signature;
 mod subject;
 mod subscriptions;
 mod tags;
+mod topic_policy;
 mod topics;
 mod usage;
 mod workers;
@@ -58,7 +59,9 @@ use self::receivers::Receivers;
 pub(crate) use self::subscriptions::{
     GetSubscriptionAttributes, ListSubscriptions, ListSubscriptionsByTopic, SetSubscriptionAttributes, Unsubscribe,
 };
-pub(crate) use self::tags::{ListAlarmTags, ListTopicTags, TagAlarm, TagTopic, UntagAlarm, UntagTopic};
+pub(crate) use self::tags::{
+    ListAlarmTags, ListLogGroupTags, ListTopicTags, TagAlarm, TagTopic, UntagAlarm, UntagTopic,
+};
 pub(crate) use self::topics::{CreateTopic, DeleteTopic, GetTopicAttributes, ListTopics, SetTopicAttributes};
 pub(crate) use self::usage::GetUsageReport;
 use self::workers::Workers;

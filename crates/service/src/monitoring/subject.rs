@@ -114,6 +114,11 @@ impl Target for Subject {
     }
 
     fn object<'v>(&'v self, view: &'v View<'_>) -> Object<'v> {
+        if let Kind::Topic = self.kind
+            && let Some(topic) = self.find_topic(view)
+        {
+            return Object::Topic { arn: &self.arn, topic };
+        }
         let arn = match self.kind {
             // Policies of AWS name a log group together with its streams.
             Kind::LogGroup => format!("{}:*", self.arn).into(),

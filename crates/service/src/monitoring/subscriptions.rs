@@ -180,6 +180,8 @@ fn set(subscription: &mut Subscription, name: &str, value: &str) -> Result<(), A
             subscription.filters_body = value == "MessageBody"
         }
         ("FilterPolicyScope", _) => return refusal("FilterPolicyScope is MessageAttributes or MessageBody"),
+        // Conclave lacks these features, so it accepts only the values that turn them off.
+        ("DeliveryPolicy" | "RedrivePolicy" | "ReplayPolicy", "" | "{}") | ("SubscriptionRoleArn", "") => {}
         _ => return refusal("a subscription has RawMessageDelivery, FilterPolicy and FilterPolicyScope"),
     }
     Ok(())

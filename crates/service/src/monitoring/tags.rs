@@ -1,14 +1,17 @@
-//! Tags of alarms and of topics.
+//! Tags of alarms, topics and the log group.
+
+use std::collections::BTreeMap;
 
 use api::{Output, Writer, answers};
 use state::{AlarmChange, Command, TopicTerms};
 use types::{ApiError, ErrorCode, Namespace, Tag, limits};
 
 use super::alarms::edit;
+use super::log_group::group;
 use super::shape::{self, invalid};
 use super::subject::{On, Subject};
 use super::{plain_write, use_case};
-use crate::api::{TagInput, monitoring, topics};
+use crate::api::{TagInput, logs, monitoring, topics};
 use crate::authorize::Authorized;
 use crate::door::{Read, View};
 use crate::shape::Constraints;
@@ -26,6 +29,8 @@ use_case! {
     UntagTopic: UntagTopic, topics::UntagResourceInput => |input, home| untag(topic(input.resource_arn, home)?, input.tag_keys) => On<()> => Done;
     /// Lists the tags of a topic.
     ListTopicTags: ListTopicTags, topics::ListTagsForResourceInput => |input, home| Ok(topic(input.resource_arn, home)?.with(())) => On<()> => Tags;
+    /// Lists the tags of the log group, which has none. Terraform calls this when it reads the group.
+    ListLogGroupTags: ListLogGroupTags, logs::ListTagsForResourceInput => |input, home| Ok(group(input.resource_arn, home)?.with(())) => On<()> => LogGroupTags;
 }
 
 plain_write! {
@@ -47,6 +52,12 @@ impl Read for ListAlarmTags {
 impl Read for ListTopicTags {
     async fn act(request: Authorized<'_, On<()>>, view: &View<'_>) -> Result<Tags, ApiError> {
         tags_after(&request, view).map(Tags)
+    }
+}
+
+impl Read for ListLogGroupTags {
+    async fn act(request: Authorized<'_, On<()>>, _: &View<'_>) -> Result<LogGroupTags, ApiError> {
+        request.subject.must_be_the_log_group().map(|()| LogGroupTags(BTreeMap::new()))
     }
 }
 
@@ -94,6 +105,8 @@ fn retag_topic(request: &On<()>, view: &View<'_>) -> Result<Option<Command>, Api
 
 pub(crate) struct Tags(Vec<Tag>);
 
+pub(crate) struct LogGroupTags(BTreeMap<String, String>);
+
 /// An answer that is a structure without members in AWS's model.
 #[derive(Default)]
 pub(crate) struct Done;
@@ -105,5 +118,8 @@ impl Output for Done {
 answers! {
     Tags: |tags| {
         "Tags": tags.0,
+    }
+    LogGroupTags: |tags| {
+        "tags": tags.0,
     }
 }

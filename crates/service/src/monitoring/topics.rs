@@ -1,46 +1,48 @@
 //! Operations on topics.
-//!
-//! A topic has no policy of its own: only principals of its account use it, by their own policies.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use api::answers;
-use state::{Applied, Command, PutTopic, Topic, TopicTerms};
+use state::{Applied, Command, PutTopic, TopicTerms};
 use types::{ApiError, Namespace};
 
 use super::shape::{self, invalid};
 use super::subject::{On, Subject};
+use super::topic_policy::{TopicPolicy, policy_text};
 use super::{plain_write, use_case};
 use crate::api::topics::{
     CreateTopicInput, DeleteTopicInput, GetTopicAttributesInput, ListTopicsInput, SetTopicAttributesInput,
 };
-use crate::authorize::{Action, Authorized, may_tag};
+use crate::authorize::{Action, Authorized, also_allowed, may_tag};
 use crate::cluster::no_resource;
 use crate::door::{Plan, Read, View, Write};
 
 const DISPLAY_NAME: &str = "DisplayName";
 const DISPLAY_NAME_CHARS: usize = 100;
+const POLICY: &str = "Policy";
+/// The protocols whose names start the attributes for delivery status logging.
+const FEEDBACK_PROTOCOLS: [&str; 5] = ["Application", "Firehose", "HTTP", "Lambda", "SQS"];
 
 use_case! {
     /// Makes a topic, unless it is there with the same terms.
-    CreateTopic: CreateTopic, CreateTopicInput => new_topic => On<Option<Arc<str>>> => NamedTopic;
+    CreateTopic: CreateTopic, CreateTopicInput => new_topic => On<Settings> => NamedTopic;
     /// Deletes a topic with its subscriptions, if it is there.
     DeleteTopic: DeleteTopic, DeleteTopicInput => |input, home| topic(input.topic_arn, home) => On<()> => ();
     /// Lists all topics of a region, which fit into one page.
     ListTopics: ListTopics, ListTopicsInput => |input, _| one_page(input.next_token.as_deref()).map(|()| AllTopics) => AllTopics => Topics;
     /// Describes a topic.
     GetTopicAttributes: GetTopicAttributes, GetTopicAttributesInput => |input, home| topic(input.topic_arn, home) => On<()> => Attributes;
-    /// Changes the name that a topic has in e-mails.
-    SetTopicAttributes: SetTopicAttributes, SetTopicAttributesInput => new_attribute => On<Arc<str>> => ();
+    /// Changes the display name or the policy of a topic.
+    SetTopicAttributes: SetTopicAttributes, SetTopicAttributesInput => new_attribute => On<Settings> => ();
 }
 
 plain_write! {
     DeleteTopic = |request, view| Ok(request.subject.find_topic(view).map(|topic| Command::PutTopic(topic.with(None))));
     SetTopicAttributes = |request, view| {
         let topic = request.subject.existing_topic(view)?;
-        let terms = TopicTerms { display_name: request.asked.clone(), ..topic.terms.clone() };
-        Ok(Some(Command::PutTopic(topic.with(Some(terms)))))
+        let terms = changed_terms(request, &topic.terms, view)?;
+        Ok((terms != topic.terms).then(|| Command::PutTopic(topic.with(Some(terms)))))
     };
 }
 
@@ -61,43 +63,99 @@ pub(super) fn one_page(token: Option<&str>) -> Result<(), ApiError> {
     if token.is_none_or(str::is_empty) { Ok(()) } else { Err(invalid("Invalid parameter: NextToken")) }
 }
 
-fn display_name(attribute: &str, value: &str) -> Result<Arc<str>, ApiError> {
-    if attribute != DISPLAY_NAME {
-        return Err(invalid("Invalid parameter: AttributeName Reason: the only attribute of a topic is DisplayName"));
+/// The attributes that a request sets.
+#[derive(Default)]
+pub(crate) struct Settings {
+    display_name: Option<Arc<str>>,
+    /// `Some(None)` restores the default policy.
+    policy: Option<Option<TopicPolicy>>,
+}
+
+impl Settings {
+    fn set(&mut self, name: &str, value: &str, topic: &Subject, home: &Namespace) -> Result<(), ApiError> {
+        match name {
+            DISPLAY_NAME => self.display_name = Some(display_name(value)?),
+            POLICY => self.policy = Some(TopicPolicy::parse(value, &topic.arn, home.account)?),
+            _ => check_neutral(name, value)?,
+        }
+        Ok(())
     }
+}
+
+fn display_name(value: &str) -> Result<Arc<str>, ApiError> {
     let fits = value.chars().count() <= DISPLAY_NAME_CHARS && !value.chars().any(char::is_control);
     let unfit = || invalid("Invalid parameter: DisplayName Reason: it has at most 100 characters, on one line");
     fits.then(|| value.into()).ok_or_else(unfit)
 }
 
-fn new_topic(input: CreateTopicInput, home: &Namespace) -> Result<On<Option<Arc<str>>>, ApiError> {
-    let name = input.name.filter(|name| is_topic_name(name)).ok_or_else(|| invalid("Invalid parameter: Topic Name"))?;
-    let mut shown = None;
-    // Terraform names attributes that it does not want.
-    for (attribute, value) in
-        input.attributes.iter().flatten().filter(|(name, value)| **name != "FifoTopic" || **value != "false")
-    {
-        shown = Some(display_name(attribute, value)?);
+/// Accepts an attribute of a feature that Conclave lacks only if the value turns the feature off. Terraform sets several
+/// of them on every topic.
+fn check_neutral(name: &str, value: &str) -> Result<(), ApiError> {
+    let feedback = FEEDBACK_PROTOCOLS.iter().find_map(|protocol| name.strip_prefix(protocol));
+    let (feature, neutral) = match (name, feedback) {
+        (_, Some("SuccessFeedbackSampleRate")) => ("delivery status logging", "0"),
+        (_, Some("SuccessFeedbackRoleArn" | "FailureFeedbackRoleArn")) => ("delivery status logging", ""),
+        ("FifoTopic" | "ContentBasedDeduplication", _) => ("FIFO topics", "false"),
+        ("FifoThroughputScope", _) => ("FIFO topics", ""),
+        ("ArchivePolicy", _) => ("message archives", "{}"),
+        ("DeliveryPolicy", _) => ("delivery policies", "{}"),
+        ("DataProtectionPolicy", _) => ("data protection policies", ""),
+        ("KmsMasterKeyId", _) => ("KMS keys for topics (all stored messages are encrypted)", ""),
+        ("SignatureVersion", _) => ("SNS signatures (webhooks get an HMAC instead)", ""),
+        ("TracingConfig", _) => ("tracing", "PassThrough"),
+        _ => return Err(invalid("Invalid parameter: AttributeName Reason: a topic has DisplayName and Policy")),
+    };
+    if value.is_empty() || value == neutral {
+        return Ok(());
     }
-    Ok(On { tags: shape::tags(input.tags)?, ..Subject::topic(home, &name).with(shown) })
+    Err(invalid(format!("Invalid parameter: {name} Reason: Conclave does not support {feature}. Leave it unset.")))
 }
 
-fn new_attribute(input: SetTopicAttributesInput, home: &Namespace) -> Result<On<Arc<str>>, ApiError> {
-    let subject = Subject::topic_by_arn(home, "TopicArn", input.topic_arn)?;
-    Ok(subject
-        .with(display_name(&input.attribute_name.unwrap_or_default(), &input.attribute_value.unwrap_or_default())?))
+fn new_topic(input: CreateTopicInput, home: &Namespace) -> Result<On<Settings>, ApiError> {
+    let name = input.name.filter(|name| is_topic_name(name)).ok_or_else(|| invalid("Invalid parameter: Topic Name"))?;
+    check_neutral("DataProtectionPolicy", &input.data_protection_policy.unwrap_or_default())?;
+    let (topic, mut settings) = (Subject::topic(home, &name), Settings::default());
+    input.attributes.iter().flatten().try_for_each(|(name, value)| settings.set(name, value, &topic, home))?;
+    Ok(On { tags: shape::tags(input.tags)?, ..topic.with(settings) })
+}
+
+fn new_attribute(input: SetTopicAttributesInput, home: &Namespace) -> Result<On<Settings>, ApiError> {
+    let (topic, mut settings) = (Subject::topic_by_arn(home, "TopicArn", input.topic_arn)?, Settings::default());
+    settings.set(
+        &input.attribute_name.unwrap_or_default(),
+        &input.attribute_value.unwrap_or_default(),
+        &topic,
+        home,
+    )?;
+    Ok(topic.with(settings))
+}
+
+/// Applies the attributes of a request to `before`.
+///
+/// A policy grants permissions, so setting one needs `sns:AddPermission`. Otherwise a caller who may only rename a topic
+/// could subscribe to it.
+fn changed_terms(request: &On<Settings>, before: &TopicTerms, view: &View<'_>) -> Result<TopicTerms, ApiError> {
+    let mut terms = before.clone();
+    if let Some(display_name) = &request.asked.display_name {
+        terms.display_name = display_name.clone();
+    }
+    if let Some(policy) = request.asked.policy.as_ref().filter(|policy| policy.is_some() || before.policy.is_some()) {
+        also_allowed(view, Action::AddTopicPermission, request)?;
+        terms.policy = policy.as_ref().map(|policy| policy.document(view)).transpose()?;
+    }
+    Ok(terms)
 }
 
 impl Write for CreateTopic {
     fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<NamedTopic>, ApiError> {
         may_tag(view, Action::TagTopic, &request.tags, &**request)?;
         let Some(known) = request.subject.find_topic(view) else {
-            let display_name = request.asked.clone().unwrap_or_default();
-            let terms = Some(TopicTerms { display_name, tags: request.tags.clone(), subscriptions: Vec::new() });
+            let tagged = TopicTerms { tags: request.tags.clone(), ..TopicTerms::default() };
+            let terms = Some(changed_terms(request, &tagged, view)?);
             let (home, name) = (view.namespace.clone(), request.subject.name.clone());
             return Ok(Plan::Propose(Command::PutTopic(PutTopic { home, name, decided_on: 0, terms })));
         };
-        if request.asked.as_ref().is_some_and(|shown| *shown != known.terms.display_name) {
+        if changed_terms(request, &known.terms, view)? != known.terms {
             return Err(invalid(
                 "Invalid parameter: Attributes Reason: Topic already exists with different attributes",
             ));
@@ -128,20 +186,13 @@ impl Read for GetTopicAttributes {
             ("TopicArn", topic.arn()),
             ("Owner", topic.home.account.to_string()),
             (DISPLAY_NAME, topic.terms.display_name.to_string()),
-            ("Policy", policy_of(topic)),
+            (POLICY, policy_text(topic, view)),
+            ("TracingConfig", "PassThrough".to_owned()),
             ("SubscriptionsConfirmed", topic.terms.subscriptions.len().to_string()),
             ("SubscriptionsPending", "0".to_owned()),
             ("SubscriptionsDeleted", "0".to_owned()),
         ]))
     }
-}
-
-/// The rule for every topic, as a policy. Terraform cannot read a topic without one.
-fn policy_of(topic: &Topic) -> String {
-    let principal = serde_json::json!({ "AWS": format!("arn:aws:iam::{}:root", topic.home.account) });
-    let statement =
-        serde_json::json!({ "Effect": "Allow", "Principal": principal, "Action": "sns:*", "Resource": topic.arn() });
-    serde_json::json!({ "Version": "2012-10-17", "Statement": [statement] }).to_string()
 }
 
 pub(crate) struct NamedTopic(String);

@@ -2,6 +2,7 @@
 
 mod budgets;
 mod counting;
+mod topic_policies;
 
 use ::monitoring::{Statistic, periods};
 use api::{Output, Value, Writer};

@@ -6,6 +6,7 @@ use types::{Namespace, Tag, Timestamp, limits};
 
 use super::notice::NoticeText;
 use super::series::Metric;
+use super::topic_policy::PublishDecision;
 use super::{Monitoring, SINCE, of_home, too_many};
 use crate::level::Level;
 use crate::outcome::{Applied, Outcome, Refusal};
@@ -244,6 +245,8 @@ pub struct NewAlarmState {
     pub history_data: Arc<str>,
     /// The message for the topics of that state.
     pub text: NoticeText,
+    /// One decision for each of [`Monitoring::topics_to_authorize`].
+    pub decisions: Vec<PublishDecision>,
 }
 
 impl Alarm {
@@ -312,6 +315,9 @@ impl State {
         if !self.is_open(home.account) || edits.iter().any(|edit| changed_at(edit) != edit.decided_on) {
             return Err(Refusal::Conflict);
         }
+        if !edits.iter().all(|edit| self.monitoring.has_current_decisions(&home, edit)) {
+            return Err(Refusal::Conflict);
+        }
         let new = edits.iter().filter(|edit| edit.decided_on == 0).count();
         if new > 0 && self.monitoring.alarms_from(&home, "").count() + new > limits::ALARMS_PER_REGION {
             return Err(too_many("alarms", limits::ALARMS_PER_REGION));
@@ -369,7 +375,7 @@ impl State {
     /// Sets the state. The entry in the history and the messages are part of the same change, so none is lost or made
     /// twice.
     fn set_alarm_state(&mut self, alarm: &mut Alarm, new: NewAlarmState) {
-        let NewAlarmState { value, reason, reason_data, history_data, text } = new;
+        let NewAlarmState { value, reason, reason_data, history_data, text, decisions } = new;
         let before = alarm.status.value;
         let transitioned = if value == before { alarm.status.transitioned } else { self.time };
         alarm.status = AlarmStatus { value, reason, reason_data, updated: self.time, transitioned };
@@ -379,6 +385,10 @@ impl State {
         let summary = format!("Alarm updated from {} to {}", before.name(), value.name());
         self.note_event(alarm, AlarmEventKind::StateUpdate, summary, history_data);
         for action in alarm.terms.actions(value).iter().filter(|_| alarm.terms.actions_enabled) {
+            if decisions.iter().any(|decision| decision.topic_arn == *action && !decision.is_allowed) {
+                self.note_denied_action(alarm, action);
+                continue;
+            }
             let (summary, outcome) = match self.tell_topic(&alarm.home, action, &text) {
                 true => (format!("Successfully executed action {action}"), "Succeeded"),
                 false => (
@@ -401,7 +411,7 @@ impl State {
         self.note_event(alarm, AlarmEventKind::ConfigurationUpdate, summary, data.into());
     }
 
-    fn note_event(&mut self, alarm: &Alarm, kind: AlarmEventKind, summary: String, data: Arc<str>) {
+    pub(super) fn note_event(&mut self, alarm: &Alarm, kind: AlarmEventKind, summary: String, data: Arc<str>) {
         let sequence = self.monitoring.alarm_events(&alarm.home).next_back().map_or(0, |last| last.sequence + 1);
         if let Some(oldest) = sequence.checked_sub(limits::ALARM_EVENTS_PER_REGION) {
             self.monitoring.events.remove(&(alarm.home.clone(), oldest));

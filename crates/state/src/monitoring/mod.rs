@@ -4,7 +4,7 @@
 //! and the leader proposes what follows. A command on an alarm or a topic names the change of that record which it was
 //! decided on, and is a Conflict after another one. So two leaders cannot both report one change of an alarm.
 //!
-//! All of it came with level 2. Alarms, topics and filters keep the level from falling. All else is made by the cluster
+//! Topic policies need level 3, and the rest level 2. Alarms, topics and filters keep the level from falling. All else is made by the cluster
 //! itself and ends with the level.
 
 mod alarm;
@@ -15,6 +15,7 @@ mod point;
 mod series;
 mod tidy;
 mod topic;
+mod topic_policy;
 mod usage;
 
 use std::ops::RangeFrom;
@@ -33,6 +34,7 @@ pub use self::point::{Point, WeightedValue};
 pub use self::series::{Datum, Dimension, Metric, Points, PutPoints, Series, SeriesKind};
 pub use self::tidy::TidyMonitoring;
 pub use self::topic::{PutTopic, Subscription, Topic, TopicTerms};
+pub use self::topic_policy::PublishDecision;
 pub use self::usage::{Stretch, Trial, Usage, UsageAmounts, UsageGroup, UsageRow};
 use crate::level::Level;
 use crate::outcome::Refusal;

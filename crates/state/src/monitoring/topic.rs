@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use types::{Namespace, Tag, limits};
 
-use super::{Monitoring, SINCE, of_home, too_many};
+use super::{Monitoring, of_home, too_many};
+use crate::identity::Document;
 use crate::level::Level;
 use crate::outcome::{Applied, Outcome, Refusal};
 use crate::state::State;
@@ -34,6 +35,8 @@ pub struct TopicTerms {
     pub tags: Vec<Tag>,
     /// The receivers, the oldest one first.
     pub subscriptions: Vec<Subscription>,
+    /// The topic policy; `None` for the default one.
+    pub policy: Option<Document>,
 }
 
 /// A receiver of the messages of a topic.
@@ -132,7 +135,7 @@ impl Stored for Topic {
     }
 
     fn level(&self) -> Level {
-        SINCE
+        self.terms.level()
     }
 }
 

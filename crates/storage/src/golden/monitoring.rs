@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use state::{
     Alarm, AlarmChange, AlarmEdit, AlarmEvent, AlarmEventKind, AlarmState, AlarmStatus, AlarmTerms, Command,
-    Comparison, CountRecords, CountedCalls, Datum, Delivery, Dimension, EditAlarms, FilterTerms, MessageAttribute,
-    Meter, Metric, MetricFilter, MetricWatch, MissingData, NewAlarm, NewAlarmState, NoteDeliveries, Notice, NoticeText,
-    Point, Points, Publish, PutMetricFilter, PutPoints, PutTopic, Record, RecordKey, RecordKind, SecretUid, Series,
-    SeriesKind, Stretch, Subscription, TidyMonitoring, Topic, TopicTerms, Trial, Usage, UsageAmounts, UsageGroup,
-    UsageRow, Watched,
+    Comparison, CountRecords, CountedCalls, Datum, Delivery, Dimension, Document, EditAlarms, FilterTerms,
+    MessageAttribute, Meter, Metric, MetricFilter, MetricWatch, MissingData, NewAlarm, NewAlarmState, NoteDeliveries,
+    Notice, NoticeText, Point, Points, Publish, PublishDecision, PutMetricFilter, PutPoints, PutTopic, Record,
+    RecordKey, RecordKind, SecretUid, Series, SeriesKind, Stretch, Subscription, TidyMonitoring, Topic, TopicTerms,
+    Trial, Usage, UsageAmounts, UsageGroup, UsageRow, Watched,
 };
-use types::{Decimal, Month, NodeId, Tag};
+use types::{Decimal, Month, NodeId, Tag, UniqueId};
 
 use super::{Golden, at, envelope_of, namespace};
 use crate::codec::{decode_envelope, decode_record, encode_envelope, encode_record};
@@ -65,7 +65,7 @@ fn topic_terms() -> TopicTerms {
         filter_policy: Some("{}".into()),
         filters_body: true,
     };
-    TopicTerms { display_name: "Shop".into(), tags: tags(), subscriptions: vec![subscription] }
+    TopicTerms { display_name: "Shop".into(), tags: tags(), subscriptions: vec![subscription], policy: None }
 }
 
 fn text() -> NoticeText {
@@ -93,6 +93,7 @@ fn the_commands_of_monitoring_are_the_recorded_ones() {
         reason_data: Some("{}".into()),
         history_data: "[]".into(),
         text: text(),
+        decisions: Vec::new(),
     };
     let changes = [
         AlarmChange::Put(NewAlarm { terms: on_metric(), tags: tags() }),
@@ -201,4 +202,28 @@ fn the_records_of_monitoring_are_the_recorded_ones() {
         golden().check(name, &encode_record(&record));
         assert_eq!(decode_record(RecordKey { kind, id, part: 0 }, golden().bytes(name)), Ok(record), "{name}");
     }
+}
+
+#[test]
+fn topic_policies_keep_their_format() {
+    let golden = Golden::parse(include_str!("../../../../tests/golden/storage/topic-policy.txt"));
+    let principal =
+        (Arc::from("arn:aws:iam::123456789012:user/ann"), UniqueId::parse("AIDAAAAAAAAAAAAAAAAAA").unwrap());
+    let terms = TopicTerms { policy: Some(Document::of_resource("{}".into(), vec![principal])), ..topic_terms() };
+    let record = Record::Topic(Topic { uid: UID, home: namespace(), name: "name".into(), terms, changed_at: 5 }.into());
+    let state = NewAlarmState {
+        value: AlarmState::Alarm,
+        reason: "reason".into(),
+        reason_data: None,
+        history_data: "[]".into(),
+        text: text(),
+        decisions: vec![PublishDecision { topic_arn: "alarm".into(), decided_on: 5, is_allowed: true }],
+    };
+    let edits = vec![AlarmEdit { name: "name".into(), decided_on: 5, change: AlarmChange::SetState(state) }];
+    let envelope = envelope_of(Command::EditAlarms(EditAlarms { home: namespace(), edits }));
+    golden.check("topic", &encode_record(&record));
+    golden.check("edit-alarms", &encode_envelope(&envelope));
+    let key = RecordKey { kind: RecordKind::Topic, id: UID, part: 0 };
+    assert_eq!(decode_record(key, golden.bytes("topic")), Ok(record));
+    assert_eq!(decode_envelope(golden.bytes("edit-alarms")), Ok(envelope));
 }

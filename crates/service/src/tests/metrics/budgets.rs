@@ -86,7 +86,7 @@ async fn state_computed_from_an_outdated_child_is_corrected() {
         let (state, rules, steps) = (world.state(), RuleCache::default(), Steps::default());
         let next = AlarmGraph::new(state.monitoring(), &home(), &rules, &steps).evaluate(name, &steps).unwrap()?;
         let value = next.value;
-        Some((value, next.edit(state.monitoring().alarm(&home(), name)?, String::new(), START)))
+        Some((value, next.edit(state.monitoring().alarm(&home(), name)?, String::new(), START, Vec::new())))
     };
     for (_, edit) in ["child", "parent"].map(|name| evaluate(name).unwrap()) {
         world.cluster.lock().commit(Command::EditAlarms(EditAlarms { home: home(), edits: vec![edit] })).unwrap();

@@ -73,6 +73,7 @@ pub(super) const NAMELESS: &[&str] = &[
     "logs:DescribeLogGroups",
     "logs:DescribeLogStreams",
     "logs:FilterLogEvents",
+    "logs:ListTagsForResource",
     "logs:PutMetricFilter",
     "logs:DescribeMetricFilters",
     "logs:DeleteMetricFilter",
