@@ -33,6 +33,7 @@ mod iam;
 mod identity;
 mod keyring_kills;
 mod keys;
+mod kms_clients;
 mod kubernetes;
 mod languages;
 mod limits;

@@ -15,6 +15,17 @@ const TERRAFORM_VARIABLE: &str = "CONCLAVE_TEST_TERRAFORM";
 /// The variable that names running providers. A provider prints it when it listens.
 const PROVIDERS_VARIABLE: &str = "TF_REATTACH_PROVIDERS";
 
+/// Receivers that the configuration subscribes. Its alarms have their actions disabled, so nothing is sent to them.
+const WEBHOOK: &str = "https://localhost:9/alarms";
+const RECEIVERS: [(&str, &str); 3] = [
+    ("CONCLAVE_NOTIFY_ALLOW_HOSTS", "['localhost']"),
+    ("CONCLAVE_NOTIFY_ALLOW_LOOPBACK", "true"),
+    (
+        "CONCLAVE_NOTIFY_SMTP",
+        r#"{address = "127.0.0.1:9", from = "conclave@example.com", allow_domains = ["example.com"]}"#,
+    ),
+];
+
 /// The AWS provider, started once as its developers start it. Terraform would read its whole gigabyte and start it
 /// several times for each command.
 struct Provider(Child);
@@ -39,8 +50,9 @@ impl<'a> Terraform<'a> {
     fn new(cluster: &'a Cluster) -> Self {
         let folder = PathBuf::from(env::var(TERRAFORM_VARIABLE).unwrap());
         let work = tempfile::tempdir().unwrap();
-        let plan = source_root().join("tests/clients/terraform/main.tf");
-        fs::copy(plan, work.path().join("main.tf")).unwrap();
+        for file in ["main.tf", "alarms.tf"] {
+            fs::copy(source_root().join("tests/clients/terraform").join(file), work.path().join(file)).unwrap();
+        }
         let mut terraform = Self { cluster, folder, work, providers: String::new(), provider: None };
         terraform.start_provider();
         let plugins = format!("-plugin-dir={}", terraform.folder.join("plugins").display());
@@ -69,8 +81,9 @@ impl<'a> Terraform<'a> {
     }
 
     fn with_environment(&self, path: PathBuf) -> Program {
-        // The cluster is named in the plan alone.
-        let program = self.cluster.program(path).envs([("AWS_ENDPOINT_URL", ""), ("AWS_CA_BUNDLE", "")]);
+        // The CA is named in the configuration alone. `AWS_ENDPOINT_URL` stays, so that a service without an entry under
+        // `endpoints` cannot reach AWS.
+        let program = self.cluster.program(path).envs([("AWS_CA_BUNDLE", "")]);
         // Each command reads the schema of the whole provider, and would spend most of its time on collecting garbage.
         program.envs([("GOGC", "400")]).in_directory(self.work.path())
     }
@@ -80,7 +93,7 @@ impl<'a> Terraform<'a> {
         self.with_environment(self.folder.join("bin/terraform"))
             .envs([("CHECKPOINT_DISABLE", "1"), (PROVIDERS_VARIABLE, self.providers.as_str())])
             .envs([("TF_VAR_ca", variable("CONCLAVE_CA")), ("TF_VAR_endpoint", variable("AWS_ENDPOINT_URL"))])
-            .envs([("TF_VAR_password", password)])
+            .envs([("TF_VAR_password", password), ("TF_VAR_webhook", WEBHOOK)])
             .args([command, "-no-color"])
     }
 
@@ -99,14 +112,25 @@ impl<'a> Terraform<'a> {
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_plan_is_applied_changed_and_destroyed() {
-    let cluster = Cluster::start(3).unwrap();
+    let cluster = Cluster::start_with(3, &RECEIVERS).unwrap();
     let ids = cluster.ids().unwrap();
     let here = cluster.signed(ids[1]).unwrap();
     let abroad = here.in_region("us-west-2");
     let terraform = Terraform::new(&cluster);
 
     terraform.run("apply", "first", &[]);
-    terraform.run("apply", "a longer password", &["-replace=aws_iam_user.anna"]);
+    let updated = terraform.run("apply", "a longer password", &["-replace=aws_iam_user.anna"]);
+    for resource in [
+        "aws_sns_topic.security",
+        "aws_sns_topic_policy.on_call",
+        "aws_sns_topic_subscription.mail",
+        "aws_sns_topic_subscription.webhook",
+        "aws_cloudwatch_log_metric_filter.denied",
+        "aws_cloudwatch_metric_alarm.denied",
+        "aws_cloudwatch_composite_alarm.page",
+    ] {
+        assert!(updated.contains(&format!("{resource} will be updated in-place")), "{resource}: {updated}");
+    }
     // The policies still name the user who is gone, by her unique id. Terraform sees that, and puts them again.
     let applied = terraform.run("apply", "a longer password", &[]);
     for policy in ["aws_iam_role.app", "aws_kms_key.app", "aws_secretsmanager_secret_policy.db"] {

@@ -1,6 +1,6 @@
 //! The things that tests need beside cargo: a Python environment with boto3, the AWS CLI, Ansible and grpcio, and a
 //! Node.js one with AWS's SDK, grpc-js and pg, at pinned versions, under `target/`; the AWS CLI 2; Go; strace; libfaketime;
-//! Chromium; SoftHSM; PostgreSQL, PgBouncer, MariaDB, MySQL and MongoDB; SeaweedFS; Prometheus; Terraform; Kubernetes' API server;
+//! Chromium; SoftHSM; PostgreSQL, PgBouncer, MariaDB, MySQL and MongoDB; SeaweedFS; Prometheus; Terraform; sops; Kubernetes' API server;
 //! a clean Debian; and the privileges to trace, to mount and to change the root directory.
 
 use std::env;
@@ -46,6 +46,8 @@ const POSTGRES: CondaPackage = CondaPackage { name: "postgresql=18", folder: "po
 const MONGODB: CondaPackage = CondaPackage { name: "mongodb=8", folder: "mongodb", program: "mongod" };
 /// The AWS CLI in its second line of versions; PyPI has the first one.
 const AWS_CLI: CondaPackage = CondaPackage { name: "awscli=2", folder: "aws-cli", program: "aws" };
+/// sops, which encrypts files with a KMS key.
+const SOPS: CondaPackage = CondaPackage { name: "go-sops=3", folder: "sops", program: "sops" };
 /// The newest line of MySQL.
 const MYSQL: CondaPackage = CondaPackage { name: "mysql-server=9", folder: "mysql-9", program: "mysqld" };
 
@@ -467,6 +469,20 @@ pub(crate) fn unpacked(target: &Path, package: &str, program: &str) -> Result<Pa
 /// As for [`conda_package`].
 pub(crate) fn aws_cli(target: &Path) -> Result<PathBuf> {
     Ok(conda_package(target, &AWS_CLI)?.join(AWS_CLI.program))
+}
+
+/// The sops binary, from conda-forge.
+///
+/// # Errors
+/// If it is missing and micromamba cannot install it.
+pub(crate) fn sops(target: &Path) -> Result<PathBuf> {
+    let directory = target.join(SOPS.folder);
+    let program = directory.join("bin").join(SOPS.program);
+    // `sops --version` would ask the internet for a newer release.
+    if !exists(&program, "--help") {
+        conda_forge(SOPS.program, &directory, &[SOPS.name])?;
+    }
+    Ok(program)
 }
 
 /// The program of SeaweedFS, from conda-forge under `target/`.

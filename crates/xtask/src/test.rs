@@ -23,6 +23,7 @@ const PYTHON_TESTS: &[&str] = &[
     "iam::boto3_",
     "iam::the_aws_cli_",
     "keys::boto3_",
+    "kms_clients::",
     "kubernetes::",
     "model::",
     "pages::",
@@ -67,7 +68,7 @@ const POSTGRES_TESTS: &[&str] = &["rotators::databases_", "rotators::postgres_",
 /// The module of the crate `rotators`.
 const PGBOUNCER_TESTS: &[&str] = &["pooler::"];
 const MARIADB_TESTS: &[&str] = &["rotators::databases_"];
-const MONGODB_TESTS: &[&str] = &["rotators::databases_"];
+const MONGODB_TESTS: &[&str] = &["kms_clients::mongodb_", "rotators::databases_"];
 /// The module of the crate `rotators`; no test of clusters has a MySQL.
 const MYSQL_TESTS: &[&str] = &["mysql::"];
 /// The tests that need an S3-compatible store.
@@ -76,6 +77,8 @@ const STORE_TESTS: &[&str] = &["backup::stores_"];
 const PROMETHEUS_TESTS: &[&str] = &["monitoring::"];
 /// The module of the tests that need Terraform.
 const TERRAFORM_TESTS: &[&str] = &["terraform::"];
+/// The tests that need sops.
+const SOPS_TESTS: &[&str] = &["kms_clients::sops_"];
 /// The module of the tests that need Kubernetes' API server.
 const KUBERNETES_TESTS: &[&str] = &["kubernetes::"];
 /// The module of the tests of the package for Debian.
@@ -141,6 +144,7 @@ struct Provided {
     seaweedfs: Option<PathBuf>,
     prometheus: Option<PathBuf>,
     terraform: Option<PathBuf>,
+    sops: Option<PathBuf>,
     kubernetes: Option<PathBuf>,
     debian: Option<PathBuf>,
     /// The beginnings of the names of tests that are left out, and why.
@@ -230,6 +234,10 @@ impl Provided {
             Ok(terraform) => provided.terraform = Some(terraform),
             Err(error) => provided.skipped.push((TERRAFORM_TESTS, error)),
         }
+        match provision::sops(target) {
+            Ok(sops) => provided.sops = Some(sops),
+            Err(error) => provided.skipped.push((SOPS_TESTS, error)),
+        }
         match provision::kubernetes(target) {
             Ok(kubernetes) => provided.kubernetes = Some(kubernetes),
             Err(error) => provided.skipped.push((KUBERNETES_TESTS, error)),
@@ -273,6 +281,7 @@ impl Provided {
             ("CONCLAVE_TEST_S3", &self.seaweedfs),
             ("CONCLAVE_TEST_PROMETHEUS", &self.prometheus),
             ("CONCLAVE_TEST_TERRAFORM", &self.terraform),
+            ("CONCLAVE_TEST_SOPS", &self.sops),
             ("CONCLAVE_TEST_KUBERNETES", &self.kubernetes),
             ("CONCLAVE_TEST_DEBIAN", &self.debian),
         ];

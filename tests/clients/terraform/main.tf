@@ -10,6 +10,7 @@ terraform {
 variable "endpoint" { type = string }
 variable "ca" { type = string }
 variable "password" { type = string }
+variable "webhook" { type = string }
 
 provider "aws" {
   region                  = "us-east-1"
@@ -18,9 +19,12 @@ provider "aws" {
   max_retries             = 2
   default_tags { tags = { made-by = "terraform" } }
   endpoints {
+    cloudwatch     = var.endpoint
     iam            = var.endpoint
     kms            = var.endpoint
+    logs           = var.endpoint
     secretsmanager = var.endpoint
+    sns            = var.endpoint
     sts            = var.endpoint
   }
 }

@@ -1,0 +1,48 @@
+//! Third-party programs that keep their keys in the cluster's KMS, unmodified.
+
+use std::{env, fs};
+
+use serde_json::Value;
+use testkit::Cluster;
+use testkit::databases::{DatabaseServer, MASTER, MASTER_PASSWORD, Software};
+use testkit::provision::source_root;
+
+/// The path of the sops binary.
+const SOPS_VARIABLE: &str = "CONCLAVE_TEST_SOPS";
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn sops_decrypts_after_rotation_and_not_with_a_disabled_key() {
+    const PLAINTEXT: &str = "password: correct horse\n";
+    let cluster = Cluster::start(1).unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    let kms =
+        |arguments: &[&str]| cluster.aws(&[&["kms"], arguments].concat()).unwrap().run().unwrap().success().unwrap();
+    let sops = |arguments: &[&str]| {
+        let sops = cluster.program(env::var(SOPS_VARIABLE).unwrap()).in_directory(directory.path());
+        sops.envs([("HOME", directory.path())]).args(arguments).run().unwrap()
+    };
+    let created: Value = serde_json::from_str(&kms(&["create-key", "--output", "json"])).unwrap();
+    let key = created["KeyMetadata"]["Arn"].as_str().unwrap();
+    let file = directory.path().join("app.yaml");
+    fs::write(&file, PLAINTEXT).unwrap();
+
+    sops(&["encrypt", "--in-place", "--kms", key, "--encryption-context", "app:shop", "app.yaml"]).success().unwrap();
+    assert!(!fs::read_to_string(&file).unwrap().contains("correct horse"));
+    kms(&["rotate-key-on-demand", "--key-id", key]);
+    assert_eq!(sops(&["decrypt", "app.yaml"]).success().unwrap(), PLAINTEXT);
+
+    kms(&["disable-key", "--key-id", key]);
+    let rejected = sops(&["decrypt", "app.yaml"]);
+    assert!(rejected.code != Some(0) && rejected.stderr.contains("DisabledException"), "{}", rejected.stderr);
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn mongodb_encrypts_a_field_and_rewraps_its_data_key() {
+    let cluster = Cluster::start(1).unwrap();
+    let server = DatabaseServer::start(Software::MongoDb).await.unwrap();
+    let settings = server.secret(MASTER, MASTER_PASSWORD);
+    let script = source_root().join("tests/clients/python/field_encryption.py");
+    cluster.python(&[script.to_str().unwrap(), &settings.to_string()]).unwrap().run().unwrap().success().unwrap();
+}
