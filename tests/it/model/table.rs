@@ -58,7 +58,7 @@ const EXTERNAL: &str = "of secrets that a partner of AWS manages; AWS documents 
 const ONE_KEY: &str =
     "the secrets of this call are under the default key, which AWS leaves out; `keys.rs` shows others";
 const ONE_POLICY: &str = "a secret has at most one policy, so there is no second page";
-const NO_CROSS_ACCOUNT: &str = "a cluster has one account";
+const NO_CROSS_ACCOUNT: &str = "replication to other accounts is rejected; a resource policy shares a secret instead";
 const NO_ROTATION: &str = "rotations have tests of their own, over the gRPC front and the commands";
 
 /// Members of requests that the server passes over: `Operation.Member`, or `*.Member` for every operation. A member

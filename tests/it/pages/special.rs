@@ -37,7 +37,8 @@ pub(super) const README: Page = Page {
             why: "they need the codes of a telephone; `sessions.rs` computes some",
             commands: &[
                 "conclave iam mfa enable --user-name anna",
-                "aws sts get-session-token --serial-number arn:aws:iam::123456789012:mfa/anna --token-code 123456",
+                "AWS_ACCESS_KEY_ID=$ID AWS_SECRET_ACCESS_KEY=$SECRET aws sts get-session-token \
+                 --serial-number arn:aws:iam::123456789012:mfa/anna --token-code 123456",
             ],
         },
         Left {
