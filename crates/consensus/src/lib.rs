@@ -6,8 +6,9 @@
 //! `state`; the permission to propose it, in `service`.
 //!
 //! # Decisions
-//! * openraft is pinned to one version, since 0.9 syncs once a write and only the 0.10 alphas batch. A new version is a
-//!   change of its own: it must pass the conformance suites and open an old data directory.
+//! * openraft is pinned to one version. 0.9 syncs once per write; 0.10 batches. An upgrade is a change of its own: it
+//!   must pass the conformance suites and open an old data directory. `wire.rs` guards against a replication race that
+//!   the pinned version has and 0.10.2 fixes.
 //! * A removed node is a learner first, so that it knows that it may not stand for election. The leader hands over
 //!   before it is removed (`membership.rs`).
 //! * Nothing rests on a lease. A read that allows one is served like every other (`reads.rs`).

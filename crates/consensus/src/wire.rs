@@ -123,22 +123,34 @@ pub(crate) fn entry_from(entry: pb::Entry) -> Result<Entry, Malformed> {
     Ok(Entry { log_id, payload })
 }
 
+/// Discards a commit position that belongs to a later leader than `vote`.
+///
+/// Before 0.10.2, openraft checks that a replication stream still leads and only then reads the commit position. If the
+/// thread stalls in between while the node is deposed and elected again, the request pairs the old vote with the new
+/// term's commit, and the follower would apply entries that have been overwritten. A leader only commits entries of its
+/// own term, so comparing the leader IDs identifies exactly these requests. Sender and receiver both check, because
+/// the other side may run release 0.2.0.
+fn commit_under(vote: &Vote, commit: Option<LogId>) -> Option<LogId> {
+    commit.filter(|commit| commit.leader_id <= vote.leader_id)
+}
+
 pub(crate) fn append_to(request: AppendEntriesRequest<Config>) -> pb::AppendRequest {
     pb::AppendRequest {
         vote: Some(vote_to(&request.vote)),
         previous: request.prev_log_id.map(log_id_to),
         entries: request.entries.into_iter().map(entry_to).collect(),
-        committed: request.leader_commit.map(log_id_to),
+        committed: commit_under(&request.vote, request.leader_commit).map(log_id_to),
         ..Default::default()
     }
 }
 
 pub(crate) fn append_from(request: pb::AppendRequest) -> Result<AppendEntriesRequest<Config>, Malformed> {
+    let vote = vote_from(request.vote)?;
     Ok(AppendEntriesRequest {
-        vote: vote_from(request.vote)?,
+        vote,
         prev_log_id: request.previous.map(log_id_from),
         entries: request.entries.into_iter().map(entry_from).collect::<Result<_, _>>()?,
-        leader_commit: request.committed.map(log_id_from),
+        leader_commit: commit_under(&vote, request.committed.map(log_id_from)),
     })
 }
 
@@ -390,6 +402,16 @@ mod tests {
 
         let empty = AppendEntriesRequest { vote: vote(), prev_log_id: None, entries: vec![], leader_commit: None };
         assert_eq!(format!("{:?}", append_from(append_to(empty.clone())).unwrap()), format!("{empty:?}"));
+    }
+
+    #[test]
+    fn a_later_leaders_commit_is_not_sent() {
+        let sent = |commit| {
+            let leader_commit = Some(commit);
+            append_to(AppendEntriesRequest { vote: vote(), prev_log_id: None, entries: vec![], leader_commit })
+        };
+        assert_eq!(sent(log_id(7, 2, 9)).committed, Some(log_id_to(log_id(7, 2, 9))));
+        assert_eq!(sent(log_id(9, 2, 9)).committed, None);
     }
 
     #[test]

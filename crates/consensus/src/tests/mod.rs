@@ -16,4 +16,5 @@ mod purge;
 mod quorum;
 mod reads;
 mod rollback;
+mod stale_commit;
 mod upgrade;
