@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use policy::{ContextEntry, EntryKind, Kind, Policy, Simulation, Source};
 use state::{PolicyRef, State};
-use types::{ApiError, ErrorCode, IdentityKind, UniqueId};
+use types::{ApiError, ErrorCode, IdentityKind, UniqueId, limits};
 
 use super::page::{Listing, page};
 use super::use_cases;
@@ -18,7 +18,7 @@ use crate::api::identity::{
 use crate::authorize::{Action, Authorized};
 use crate::door::{Read, View};
 use crate::shape::identity::{
-    Entity, GivenPolicies, Simulated, get_context_keys_for_custom_policy, get_context_keys_for_principal_policy,
+    Entity, GivenPolicies, Page, Simulated, get_context_keys_for_custom_policy, get_context_keys_for_principal_policy,
     read_simulated, simulate_custom_policy, simulate_principal_policy,
 };
 
@@ -30,6 +30,9 @@ const GIVEN_OF_RESOURCE: &str = "Resource Policy";
 const STEPS_PER_BYTE_READ: u64 = 64;
 /// Steps of holding a statement against an action and a resource.
 const STEPS_PER_STATEMENT: u64 = 64;
+/// Bytes of XML around a matched statement, and around a missing condition key.
+const STATEMENT_MARKUP_BYTES: usize = 256;
+const KEY_MARKUP_BYTES: usize = 32;
 const TOO_LONG: &str = "The simulation takes too long: ask for fewer results at once, by MaxItems.";
 
 use_cases! {
@@ -138,16 +141,21 @@ async fn simulate(
         resources: &resources,
         context: &context,
     };
-    let numbers = (0..actions.len() * resources.len()).map(|number| (format!("{number:010}"), number));
-    let (numbers, marker) = page(view, listing, &asked.page, numbers)?;
+    let all = || (0..actions.len() * resources.len()).map(|number| (format!("{number:010}"), number));
+    let (numbers, _) = page(view, listing, &asked.page, all())?;
     let first = numbers.first().copied().unwrap_or_default();
     let results = policy::simulate_pairs(&simulation, first..first + numbers.len());
     let steps =
         STEPS_PER_STATEMENT * policies.iter().map(|source| source.policy.statements().len() as u64).sum::<u64>();
-    let mut evaluation_results = Vec::new();
+    let (mut evaluation_results, mut bytes) = (Vec::new(), 0);
     for result in results.map_err(|error| invalid(error.to_string()))? {
+        let size = encoded_size(&result);
+        bytes += size;
+        if bytes > limits::PAGE_BYTES && !evaluation_results.is_empty() {
+            break;
+        }
         evaluation_results.push(described(&result));
-        view.work.steps.take(steps);
+        view.work.steps.take(steps + size as u64);
         view.work.pause().await?;
         // Each may be about thousands of statements, and others wait for the thread.
         tokio::task::yield_now().await;
@@ -155,7 +163,16 @@ async fn simulate(
             return Err(ApiError::new(ErrorCode::ServiceUnavailable, TOO_LONG));
         }
     }
+    let served = Page { limit: evaluation_results.len(), marker: asked.page.marker.clone() };
+    let (_, marker) = page(view, listing, &served, all())?;
     Ok(SimulatePolicyOutput { evaluation_results, marker })
+}
+
+/// Estimates the size of a result in a response. Every result can list all statements and condition keys.
+fn encoded_size(result: &policy::EvaluationResult<'_>) -> usize {
+    let statements = result.matched.iter().map(|statement| STATEMENT_MARKUP_BYTES + statement.source_id.len());
+    let keys = result.missing_context_values.iter().map(|key| KEY_MARKUP_BYTES + key.len());
+    result.action.len() + result.resource.len() + statements.chain(keys).sum::<usize>()
 }
 
 /// A policy with its name and its kind.

@@ -195,3 +195,27 @@ async fn a_large_simulation_leaves_the_thread_to_others_and_pages_go_on() {
     assert!(seen.iter().map(|result| &result.action).eq(&actions), "each once, in their order");
     assert_eq!(seen.iter().filter(|result| result.decision == "allowed").count(), 11);
 }
+
+#[tokio::test]
+async fn large_simulation_results_end_the_page_early() {
+    let world = People::new().world;
+    let statements = vec![r#"{"Effect":"Allow","Action":"*","Resource":"*"}"#; 1_000].join(",");
+    let actions: Vec<String> = (0..30).map(|number| format!("kms:Action{number}")).collect();
+    let (mut seen, mut marker) = (Vec::new(), None);
+    loop {
+        let input = SimulateCustomPolicyInput {
+            policy_input_list: Some(vec![format!(r#"{{"Statement":[{statements}]}}"#)]),
+            action_names: Some(actions.clone()),
+            marker,
+            ..Default::default()
+        };
+        let page = world.read::<SimulateCustomPolicy>(input).await.unwrap();
+        assert!((1..=12).contains(&page.evaluation_results.len()), "{} results", page.evaluation_results.len());
+        seen.extend(page.evaluation_results.into_iter().map(|result| result.action));
+        marker = page.marker;
+        if marker.is_none() {
+            break;
+        }
+    }
+    assert_eq!(seen, actions);
+}
