@@ -74,6 +74,10 @@ struct Jwk {
     e: Option<String>,
     x: Option<String>,
     y: Option<String>,
+    /// The private part of an RSA or elliptic-curve key.
+    d: Option<serde::de::IgnoredAny>,
+    /// A symmetric key.
+    k: Option<serde::de::IgnoredAny>,
 }
 
 #[derive(Deserialize)]
@@ -100,6 +104,18 @@ impl Keys {
         } else {
             Ok(Self(keys))
         }
+    }
+
+    /// Rejects a JWKS with a private or symmetric key. Stored keys are readable with `GetOpenIDConnectProvider`.
+    ///
+    /// # Errors
+    /// The reason, without any part of the key.
+    pub(crate) fn ensure_public(text: &[u8]) -> Result<(), &'static str> {
+        let Jwks { keys } = serde_json::from_slice(text).map_err(|_| "The keys are no JWKS.")?;
+        if keys.iter().any(|key| key.d.is_some() || key.k.is_some()) {
+            return Err("The JWKS contains a private or symmetric key. Pass only the provider's public keys.");
+        }
+        Ok(())
     }
 
     /// Returns whether there is a key of that id. Without an id, the answer is yes if there is exactly one key.

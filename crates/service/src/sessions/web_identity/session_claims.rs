@@ -38,6 +38,11 @@ impl SessionClaims {
     /// # Errors
     /// InvalidIdentityToken.
     pub(super) fn new(claims: &Map<String, Value>) -> Result<Self, ApiError> {
+        let mut distributed = claims.get("_claim_names").and_then(Value::as_object).into_iter().flat_map(Map::keys);
+        if let Some(name) = distributed.find(|name| is_in_namespace(name)) {
+            let name = echoed(name, "for AWS");
+            return Err(invalid(format!("The token's claim {name} is a distributed claim, which is not supported.")));
+        }
         let mut collected = Collected::default();
         for (name, value) in claims.iter().filter(|(name, value)| is_in_namespace(name) && !value.is_null()) {
             name.strip_prefix(NAMESPACE).and_then(|claim| collected.add(claim, value)).ok_or_else(|| {

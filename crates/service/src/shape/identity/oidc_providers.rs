@@ -253,8 +253,8 @@ fn key_source(
     keys_url: Option<String>,
     authorities: Option<String>,
 ) -> Result<KeySource, ApiError> {
-    if let Some(Err(what)) = keys.as_deref().map(|keys| Keys::parse(keys.as_bytes())) {
-        return Err(invalid(what));
+    if let Some(keys) = keys.as_deref().map(str::as_bytes) {
+        Keys::parse(keys).and_then(|_| Keys::ensure_public(keys)).map_err(invalid)?;
     }
     let is_fit = |url: &String| is_url(url) && url.len() <= *URL_CHARS.end();
     if !keys_url.as_ref().is_none_or(is_fit) {

@@ -199,6 +199,7 @@ async fn claims_that_cannot_be_honored_reject_the_token() {
         r#""~source_identity":"aws:ann""#,
         r#""~role_session_name":"a/b""#,
         r#""~roles":[]"#,
+        r#""_claim_names":{"https://aws.amazon.com/roles":"src1"}"#,
         r#""~roles":["arn:aws:iam::123456789012:role/*"]"#,
     ] {
         assert_eq!(fixture.error(claims).await, Some(ErrorCode::InvalidIdentityToken), "{claims}");

@@ -73,3 +73,18 @@ async fn stored_open_trust_keeps_working() {
     };
     people.world.door.assume_role_with_web_identity(&caller(Credential::Nothing, "us-east-1"), input).await.unwrap();
 }
+
+#[tokio::test]
+async fn jwks_with_a_private_key_is_rejected() {
+    let (people, public) = (People::new(), Cluster::new("key").jwks());
+    for field in ["d", "k"] {
+        let provider = CreateOpenIDConnectProviderInput {
+            url: text("https://ci.example"),
+            client_id_list: Some(vec![AUDIENCE.to_owned()]),
+            keys: Some(public.replacen(r#""kty""#, &format!(r#""{field}":"hunter2","kty""#), 1)),
+            ..Default::default()
+        };
+        let error = people.world.write::<CreateOpenIDConnectProvider>(provider).await.map(drop).unwrap_err();
+        assert!(error.message.contains("private or symmetric key") && !error.message.contains("hunter2"), "{error:?}");
+    }
+}
