@@ -468,7 +468,7 @@ impl<'a> OpenRecord<'a> {
         if let Some(federation) = &self.federation {
             record.actor = actor::vouched(record.actor, federation);
         }
-        let Answered { members, arn, version_id, .. } = std::mem::take(&mut self.answered);
+        let Answered { members, arn, version_id, source_key, .. } = std::mem::take(&mut self.answered);
         let mut decision = self.decision.take();
         // A thing that was made has its full ARN in the answer only.
         let made = arn.filter(|_| name.starts_with("Create")).map(made);
@@ -482,6 +482,7 @@ impl<'a> OpenRecord<'a> {
         record.parameters.append(&mut self.token_parameters);
         (record.failure, record.response) = (failure, members);
         record.resources = resource.into_iter().chain(self.resources.drain(..)).collect();
+        record.resources.extend(source_key.map(Resource::of_arn));
         record.details.append(&mut self.details);
         record.decision = decision.map(decided);
         (record.version_id, record.applied_index) = (version_id, self.applied_index);

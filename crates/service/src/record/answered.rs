@@ -23,6 +23,8 @@ pub(super) struct Answered {
     pub(super) arn: Option<String>,
     /// Version of a secret that was read or made.
     pub(super) version_id: Option<String>,
+    /// ARN of the key that ReEncrypt has decrypted with. The request need not name it.
+    pub(super) source_key: Option<String>,
 }
 
 impl Answered {
@@ -61,6 +63,7 @@ impl Writer for Reader {
         if let Told::Text(text) = value {
             match name {
                 "VersionId" if self.depth == 0 => self.answered.version_id = Some(text.to_owned()),
+                "SourceKeyId" => self.answered.source_key = Some(text.to_owned()),
                 "ARN" | "Arn" if self.is_kept && self.answered.arn.is_none() => {
                     self.answered.arn = Some(text.to_owned());
                 }

@@ -8,16 +8,18 @@ use net::pki::CertificateAuthority;
 use types::{ErrorCode, Principal};
 
 use super::people::People;
-use super::world::{World, account, text};
+use super::world::{World, account, bytes, text};
 use crate::Catalog;
 use crate::api::PutResourcePolicyInput;
 use crate::api::cluster::SetClientAuthorityInput;
 use crate::api::identity::AttachUserPolicyInput;
+use crate::api::keys::{EncryptInput, ReEncryptInput};
 use crate::api::monitoring::DeleteAlarmsInput;
 use crate::api::topics::SubscribeInput;
 use crate::authorities::SetClientAuthority;
 use crate::authorize::{Decision, Effect};
 use crate::identity::AttachUserPolicy;
+use crate::keys::{Encrypt, ReEncrypt};
 use crate::monitoring::DeleteAlarms;
 use crate::record::{Subject, subject};
 use crate::secrets::PutResourcePolicy;
@@ -154,4 +156,16 @@ async fn request_on_several_resources_names_each_once() {
     let alarm_names = Some(vec!["one".to_owned(), "two".to_owned()]);
     people.write::<DeleteAlarms>(DeleteAlarmsInput { alarm_names }).await.unwrap_err();
     assert_eq!(names(&last(&people.world)), ["one", "two"]);
+}
+
+#[tokio::test]
+async fn re_encrypt_record_names_both_keys() {
+    let people = People::new();
+    let ((source, _), (destination, _)) = (people.key(None).await, people.key(None).await);
+    let plain = EncryptInput { key_id: text(&source), plaintext: bytes("value"), ..Default::default() };
+    let ciphertext_blob = Some(people.world.read::<Encrypt>(plain).await.unwrap().ciphertext_blob);
+    let input = ReEncryptInput { ciphertext_blob, destination_key_id: text(&destination), ..Default::default() };
+    let output = people.world.read::<ReEncrypt>(input).await.unwrap();
+    let arns: Vec<String> = last(&people.world).resources.into_iter().map(|resource| resource.arn).collect();
+    assert_eq!(arns, [output.key_id, output.source_key_id]);
 }
