@@ -150,3 +150,18 @@ async fn commands_show_the_role_of_a_session_and_say_when_they_stop() {
         assert_eq!(lookup.stderr.contains("--max-items"), stops_early, "{}", lookup.stderr);
     }
 }
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn secret_access_counts_reads_of_replicas() {
+    let cluster = Cluster::start(1).unwrap();
+    cluster.conclave(["secret", "create", "db"]).stdin("value").run().unwrap().success().unwrap();
+    json_of(&cluster, &["secret", "replicate", "db", "us-west-2"]);
+    for region in ["us-east-1", "us-west-2"] {
+        json_of(&cluster, &["secret", "get", "db", "--region", region]);
+    }
+    for region in ["us-east-1", "us-west-2"] {
+        let access = json_of(&cluster, &["secret", "access", "db", "--region", region]);
+        assert_eq!(access["readers"][0]["reads"], 2, "{region}: {access}");
+    }
+}

@@ -28,6 +28,7 @@ mod lint;
 mod pattern;
 mod principal;
 mod public;
+mod replica;
 mod scope;
 mod simulate;
 mod subject;

@@ -59,9 +59,13 @@ impl State {
         self.document_of(secret).map(|document| self.shown(secret.namespace.account, document))
     }
 
-    /// The parsed policy of a secret.
+    /// The parsed policy of a secret. On a replica, Deny statements that name the primary apply too.
     pub fn resource_policy_of(&self, secret: &Secret) -> Option<Arc<Policy>> {
-        self.document_of(secret).map(Document::parsed)
+        let policy = self.document_of(secret)?.parsed();
+        let primary = self.is_replica(secret).then(|| self.primary(secret)).flatten();
+        let replica = secret.namespace.region.as_str();
+        let extended = primary.and_then(|primary| policy.for_replica(primary.namespace.region.as_str(), replica));
+        Some(extended.map_or(policy, Arc::new))
     }
 
     pub(crate) fn document_of(&self, secret: &Secret) -> Option<&Document> {

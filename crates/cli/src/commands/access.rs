@@ -37,6 +37,15 @@ pub(super) async fn access(client: &Client, secret_id: &str, since: Duration, ou
     };
     let mut readers = BTreeMap::new();
     each(client, &events("GetSecretValue", &described.arn), |event| count(&mut readers, &event)).await?;
+    // A replica serves the same values, and its reads are recorded in its own region.
+    let replicas = described.replication_status.iter().map(|replica| &replica.region);
+    for region in replicas.chain(&described.primary_region) {
+        let arn = in_region(&described.arn, region);
+        if arn != described.arn {
+            each(&client.with_region(region)?, &events("GetSecretValue", &arn), |event| count(&mut readers, &event))
+                .await?;
+        }
+    }
     // A backup may hold the secret under an earlier ARN, which differs in its random suffix.
     let stem = described.arn.rsplit_once('-').map_or(described.arn.as_str(), |(stem, _)| stem);
     let recovered = |event: Event| {
@@ -81,6 +90,12 @@ pub(super) async fn access(client: &Client, secret_id: &str, since: Duration, ou
         || Table::new(["WHO", "LAST READ", "READS", "HAS", "VERSION"]).with(readers.iter().map(cells)),
         |out| readers.iter().try_for_each(|reader| stdio::write_fields(out, &cells(reader))),
     )
+}
+
+/// Returns the ARN with another region.
+fn in_region(arn: &str, region: &str) -> String {
+    let parts = arn.splitn(5, ':').enumerate().map(|(index, part)| if index == 3 { region } else { part });
+    parts.collect::<Vec<_>>().join(":")
 }
 
 /// Counts an event if its caller has received the value, or may have. The events of one search come newest first.

@@ -5,7 +5,7 @@ use types::{ApiError, Namespace};
 
 use super::default_key::{KeyOfSecret, given_alias, kms_key_id};
 use super::key_use::{may_put_under, seal};
-use super::replication::{describe, new_replicas, no_cross_account};
+use super::replication::{describe, new_replicas, no_cross_account, record_overwritten};
 use crate::api::{CreateSecretInput, CreateSecretOutput};
 use crate::authorize::{Action, Authorized, also_allowed, may_tag};
 use crate::door::{Plan, UseCase, View, Write};
@@ -69,7 +69,8 @@ impl Write for CreateSecret {
         })))
     }
 
-    fn output(applied: Applied, _: &Self::Request, _: &View<'_>) -> Option<Self::Output> {
+    fn output(applied: Applied, request: &Self::Request, view: &View<'_>) -> Option<Self::Output> {
+        record_overwritten(&applied, &request.replicas, view);
         let (arn, name, version_id, regions) = match applied {
             Applied::Written { arn, name, version, .. } => (arn, name, version, Vec::new()),
             Applied::Replicated { arn, name, version, regions } => (arn, name, version, regions),

@@ -21,6 +21,7 @@ use crate::api::{
 };
 use crate::authorize::{Action, Authorized, may_overwrite};
 use crate::door::{Plan, Read, UseCase, View, Write};
+use crate::record::DeletionEvent;
 use crate::shape::{
     self, AskedReplicas, CrossAccountReplicaRequest, RemoveRegionsFromReplicationRequest,
     ReplicateSecretToRegionsRequest, StopReplicationToReplicaRequest, bad_replica_region,
@@ -71,7 +72,8 @@ impl Write for ReplicateSecretToRegions {
         Ok(Plan::Propose(Command::ReplicateSecretToRegions(state::ReplicateSecretToRegions { target, add })))
     }
 
-    fn output(applied: Applied, _: &Self::Request, _: &View<'_>) -> Option<Self::Output> {
+    fn output(applied: Applied, request: &Self::Request, view: &View<'_>) -> Option<Self::Output> {
+        record_overwritten(&applied, &request.replicas, view);
         output(applied)
     }
 }
@@ -265,6 +267,18 @@ fn replaced(asked: &AskedReplicas, name: &SecretName, view: &View<'_>) -> Result
         }
     }
     Ok(replaced)
+}
+
+/// Records the deletion of the secrets that forced replicas have replaced. `view` has the state before the change.
+pub(super) fn record_overwritten(applied: &Applied, asked: &AskedReplicas, view: &View<'_>) {
+    let (true, Applied::Replicated { name, regions, .. }) = (asked.force, applied) else { return };
+    for replica in regions.iter().filter(|replica| matches!(replica.status, ReplicaStatus::InSync)) {
+        let there = Namespace { region: replica.region.clone(), ..view.namespace };
+        if let Some(secret) = view.state().secret_named(&there, name).filter(|secret| !view.state().is_replica(secret))
+        {
+            view.recording.versions(DeletionEvent::End, secret);
+        }
+    }
 }
 
 impl<'a> NewReplicas<'a> {

@@ -306,3 +306,47 @@ async fn replication_to_other_accounts_is_refused() {
     let error = world.read::<AssociateCrossAccountReplica>(associate()).await.unwrap_err();
     assert_eq!(error.code, ErrorCode::InvalidRequest);
 }
+
+#[tokio::test]
+async fn deny_on_the_primary_arn_covers_its_replicas() {
+    let mut people = super::people::People::new();
+    people.allow("secretsmanager:GetSecretValue", "*");
+    let arn = people.world.create("s", Some("one")).await.unwrap().arn.to_string();
+    replicate(&people.world, ABROAD).await.unwrap();
+    for (resource, denies_primary, denies_replica) in [
+        (arn.clone(), true, true),
+        (arn.replace(HERE, "us-*"), true, true),
+        (arn.replace(HERE, ABROAD), false, true),
+        (arn.replace(":secret:s", ":secret:other"), false, false),
+    ] {
+        let action = "secretsmanager:GetSecretValue";
+        let deny = format!(r#"{{"Effect":"Deny","Principal":"*","Action":"{action}","Resource":"{resource}"}}"#);
+        people.secret_policy("s", &deny).await.unwrap();
+        for (at, is_denied) in [(HERE, denies_primary), (ABROAD, denies_replica)] {
+            people.ann.region = region(at);
+            let code = people.get("s").await.err().map(|error| error.code);
+            assert_eq!(code, is_denied.then_some(ErrorCode::AccessDenied), "{resource} in {at}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn forced_replica_records_the_deletion_of_the_overwritten_secret() {
+    let mut world = World::new();
+    go(&mut world, ABROAD);
+    let overwritten = world.create("s", Some("old")).await.unwrap().arn;
+    go(&mut world, HERE);
+    world.create("s", Some("new")).await.unwrap();
+    for _ in 0..2 {
+        let input = ReplicateSecretToRegionsInput {
+            secret_id: text("s"),
+            add_replica_regions: Some(vec![ReplicaRegionInput { region: text(ABROAD), kms_key_id: None }]),
+            force_overwrite_replica_secret: Some(true),
+        };
+        world.write::<ReplicateSecretToRegions>(input).await.unwrap();
+    }
+    let records = world.trail.records().into_iter().map(|stored| stored.record);
+    let deletions = records.filter(|record| record.name() == "EndSecretVersionDelete");
+    let deleted: Vec<String> = deletions.map(|record| record.resources[0].arn.clone()).collect();
+    assert_eq!(deleted, [overwritten.as_str()]);
+}
