@@ -13,7 +13,7 @@ use crate::step::{Step, root};
 
 /// Files of the repository, and their places in the package.
 const FILES: [(&str, &str); 5] = [
-    ("LICENSE", "usr/share/doc/conclave/copyright"),
+    ("deploy/deb/copyright", "usr/share/doc/conclave/copyright"),
     ("deploy/conclave.service", "usr/lib/systemd/system/conclave.service"),
     ("deploy/conclave.toml", "etc/conclave/conclave.toml"),
     ("deploy/deb/postinst", "DEBIAN/postinst"),
@@ -28,6 +28,9 @@ const COMPLETIONS: [(&str, &str); 3] = [
     ("zsh", "usr/share/zsh/vendor-completions/_conclave"),
 ];
 const DATA: &str = "var/lib/conclave";
+/// The directory of the audit file sink, which the node's group may read.
+const LOGS: &str = "var/log/conclave";
+const MAINTAINER: &str = "Conclave <conclave@example.invalid>";
 /// Directories that only the node's user may enter.
 const PRIVATE: [&str; 2] = ["etc/conclave", DATA];
 
@@ -35,6 +38,7 @@ const PRIVATE: [&str; 2] = ["etc/conclave", DATA];
 pub(super) fn build(program: &Path, date: &str, out: &Path) -> Result<()> {
     let tree = out.join("tree");
     fill(&tree, program)?;
+    changelog(&tree, date)?;
     fs::write(place(&tree, "DEBIAN/conffiles")?, CONFFILES)?;
     fs::write(place(&tree, "DEBIAN/control")?, control(program, date)?)?;
 
@@ -42,6 +46,7 @@ pub(super) fn build(program: &Path, date: &str, out: &Path) -> Result<()> {
     for directory in PRIVATE {
         fs::set_permissions(tree.join(directory), Permissions::from_mode(0o700))?;
     }
+    fs::set_permissions(tree.join(LOGS), Permissions::from_mode(0o750))?;
     Step::new("package", "dpkg-deb")
         .args(["--root-owner-group", "--build"])
         .args([tree.as_path(), out])
@@ -56,6 +61,7 @@ fn fill(tree: &Path, program: &Path) -> Result<()> {
     }
     fs::copy(program, place(tree, "usr/bin/conclave")?)?;
     fs::create_dir_all(tree.join(DATA))?;
+    fs::create_dir_all(tree.join(LOGS))?;
     for (shell, packed) in COMPLETIONS {
         let script = output(Step::new("completions", program).args(["completions", shell]))?;
         fs::write(place(tree, packed)?, script + "\n")?;
@@ -65,6 +71,18 @@ fn fill(tree: &Path, program: &Path) -> Result<()> {
         .args(["-c", "cp --parents README.md deploy/*.md deploy/*.png deploy/observability/* proto/*.md \"$0\""])
         .args([tree.join("usr/share/doc/conclave")])
         .run()
+}
+
+/// Writes the changelog that Debian policy requires, with one entry for this build.
+fn changelog(tree: &Path, date: &str) -> Result<()> {
+    let (version, release) = (version(date)?, env!("CARGO_PKG_VERSION"));
+    let day = output(Step::new("changelog", "date").args(["--utc", "--rfc-email", &format!("--date=@{date}")]))?;
+    let path = place(tree, "usr/share/doc/conclave/changelog")?;
+    let entry = format!(
+        "conclave ({version}) unstable; urgency=medium\n\n  * Build of Conclave {release}.\n\n -- {MAINTAINER}  {day}\n"
+    );
+    fs::write(&path, entry)?;
+    Step::new("changelog", "gzip").args(["--best", "--no-name"]).args([&path]).run()
 }
 
 /// The path of a file in the tree. Its folder is made.
@@ -84,7 +102,7 @@ fn control(program: &Path, date: &str) -> Result<String> {
         "Package: conclave
 Version: {version}
 Architecture: {architecture}
-Maintainer: Conclave <conclave@example.invalid>
+Maintainer: {MAINTAINER}
 Installed-Size: {kibibytes}
 Depends: libc6 (>= {glibc}), libgcc-s1, passwd
 Recommends: ca-certificates
