@@ -1,5 +1,6 @@
 # A configuration of the OpenTelemetry Collector (its contrib build) beside each node. It sends the node's metrics and
-# its audit records on by OTLP. The records need `[audit.file] path = "/var/log/conclave/audit.json"` in conclave.toml.
+# its audit records on by OTLP. The records need `[audit.file] path = "/var/log/conclave/audit.json"` in conclave.toml,
+# and the collector's user must be in the group conclave.
 extensions:
   # Remembers the place in the file, so that a restart neither skips nor repeats records.
   file_storage:

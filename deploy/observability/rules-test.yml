@@ -198,6 +198,18 @@ tests:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 30m
         exp_samples: [{labels: '{alertname="ConclaveAuditSinkBehind",instance="bad"}', value: 1}]
+  - name: ConclaveAuditSinkSkippedRecords
+    interval: 1m
+    input_series:
+      - {series: 'conclave_audit_sink_skipped_records_total{sink="https",instance="bad"}', values: 0x80 1x10}
+      - {series: 'conclave_audit_sink_skipped_records_total{sink="https",instance="new"}', values: _x80 1x10}
+      - {series: 'conclave_audit_sink_skipped_records_total{sink="https",instance="good"}', values: 3x90}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 90m
+        exp_samples:
+          - {labels: '{alertname="ConclaveAuditSinkSkippedRecords",instance="bad"}', value: 1}
+          - {labels: '{alertname="ConclaveAuditSinkSkippedRecords",instance="new"}', value: 1}
   - name: ConclaveAccessDenied
     interval: 1m
     input_series:

@@ -119,6 +119,15 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The sink {{ $labels.sink }} is more than a minute of audit records behind.
+      - alert: ConclaveAuditSinkSkippedRecords
+        # The second term catches records that were skipped before the first scrape.
+        expr: >-
+          increase(conclave_audit_sink_skipped_records_total[1h]) > 0
+          or (conclave_audit_sink_skipped_records_total > 0 unless conclave_audit_sink_skipped_records_total offset 1h)
+        labels: {severity: critical}
+        annotations:
+          summary: >-
+            The sink {{ $labels.sink }} skipped audit records. Search the node's log for "audit sink skipped".
       - alert: ConclaveAccessDenied
         expr: increase(conclave_requests_denied_total[5m]) > 0
         labels: {severity: info}

@@ -11,6 +11,7 @@ mod api;
 mod audit;
 mod audit_attribution;
 mod audit_retention;
+mod audit_sinks;
 mod audit_trail;
 mod aws_clients;
 mod backup;

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use net::{Asked, FetchError, Trust, fetch};
-use testkit::Cluster;
 use testkit::wait::{PATIENCE, until_async};
+use testkit::{Cluster, Strace};
 use tonic_health::pb::HealthCheckRequest;
 use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_client::HealthClient;
@@ -64,4 +64,43 @@ async fn metrics_are_on_the_client_port_until_they_have_one_of_their_own() {
     })
     .await
     .unwrap();
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_without_its_audit_trail_is_not_ready() {
+    let cluster = Cluster::start(1).unwrap();
+    let node = cluster.node(1).unwrap();
+    // A dangling link keeps even root from opening or creating the directory.
+    let (trail, aside, target) =
+        (node.data_dir.join("audit"), cluster.dir().join("aside"), cluster.dir().join("target"));
+    cluster.kill_9(&[1]).unwrap();
+    std::fs::rename(&trail, &aside).unwrap();
+    std::os::unix::fs::symlink(&target, &trail).unwrap();
+    let mut restart = cluster.restart_command(1).command().spawn().unwrap();
+    assert_eq!(until_readyz_says(&cluster, |reason| reason.starts_with("cannot record requests")).await, 503);
+    assert_eq!(grpc_health(&cluster, &node.client_addr).await, ServingStatus::NotServing);
+
+    std::fs::rename(&aside, &target).unwrap();
+    assert_eq!(until_readyz_says(&cluster, |reason| reason == "ready\n").await, 200);
+    assert!(restart.wait().unwrap().success());
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn hanging_disk_makes_a_node_unready() {
+    let cluster = Cluster::start(1).unwrap();
+    let (strace, pid) = (cluster.provision().strace().unwrap(), cluster.node(1).unwrap().pid);
+    let hang = Strace::attach(strace, pid, &["fdatasync"], &["-e", "inject=fdatasync:delay_enter=600s"]).unwrap();
+    // The result does not matter, only that the request's audit record waits for the disk.
+    let _response = cluster.signed(1).unwrap().call("ListSecrets", &serde_json::json!({})).await;
+    assert_eq!(until_readyz_says(&cluster, |reason| reason != "ready\n").await, 503);
+    drop(hang);
+    assert_eq!(until_readyz_says(&cluster, |reason| reason == "ready\n").await, 200);
+}
+
+/// Waits for a matching response of node 1 and returns its status.
+async fn until_readyz_says(cluster: &Cluster, matches: impl Fn(&str) -> bool) -> u16 {
+    let look = async || Ok(cluster.get(1, "/readyz").await.ok().filter(|(_, body)| matches(body)));
+    until_async("a response of /readyz", PATIENCE, look).await.unwrap().0.as_u16()
 }

@@ -175,6 +175,14 @@ fn what_a_start_would_refuse_a_check_refuses_too() {
     for (changed, reason) in [
         (format!("{text}\n[log]\nfilter = \"warning\"\n"), "there is no level warning: warn"),
         (format!("{text}\n[log]\nfilter = \"info,,==\"\n"), "[log] filter `info,,==`"),
+        (format!("{text}\n[notify]\nca = \"/none\"\n"), "cannot read /none"),
+        (format!("{text}\n[audit.syslog]\naddress = \"127.0.0.1:1\"\nca = \"/none\"\n"), "[audit.syslog]"),
+        (
+            format!(
+                "{text}\n[notify.smtp]\naddress = \"127.0.0.1:1\"\nfrom = \"nobody\"\nallow_domains = [\"a.test\"]\n"
+            ),
+            "from",
+        ),
         (text.replace(peer, client), "are the same port"),
         (text.replace(&format!("data_dir = \"{data}\""), "data_dir = \"/none\""), "[node] data_dir /none is not there"),
     ] {
@@ -182,6 +190,20 @@ fn what_a_start_would_refuse_a_check_refuses_too() {
         fs::write(&file, changed).unwrap();
         refused(&cluster, 2, &[reason]);
     }
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn a_setting_that_cannot_work_fails_the_check_but_not_the_start() {
+    let (mut cluster, _) = ByHand::init(&["--provider", "keyfile"], "");
+    cluster.issue(&[]);
+    let file = cluster.node_dir(1).join("conclave.toml");
+    fs::write(&file, fs::read_to_string(&file).unwrap() + "\n[audit.file]\npath = \"/none/audit.json\"\n").unwrap();
+    let cause = "[audit.file]: cannot create /none/audit.json";
+    let checked = cluster.server(1, &["--check"]).run().unwrap();
+    assert!(checked.code == Some(1) && checked.stderr.contains(cause), "{checked:?}");
+    cluster.start(&[1]);
+    assert!(cluster.logged(1).contains(cause), "{}", cluster.logged(1));
 }
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]

@@ -44,6 +44,8 @@ const AUDIT_SEGMENT_BYTES: u64 = 8 << 20;
 const AUDIT_LOG_BYTES: u64 = 64 << 20;
 /// Days for which records of the audit trail may be kept.
 const AUDIT_DAYS: RangeInclusive<u32> = 1..=3_650;
+/// Allowed limits on a syslog message. RFC 5425 requires every server to accept the lowest.
+const SYSLOG_MESSAGE_BYTES: RangeInclusive<usize> = 2_048..=16 << 20;
 
 /// Times for which a certificate that the node renews may be valid, and the shortest one that is of use outside tests.
 const CERTIFICATE_LIFETIME_S: RangeInclusive<u64> = 10..=825 * 24 * 60 * 60;
@@ -383,7 +385,7 @@ pub(crate) struct AuditFile {
 }
 
 /// A server of syslog over TLS that gets the records.
-#[derive(Debug, Deserialize)]
+#[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct SyslogServer {
     /// `host:port`
@@ -391,9 +393,39 @@ pub(crate) struct SyslogServer {
     /// Authorities of its certificate; `None` for those of the system.
     #[serde(default)]
     pub(crate) ca: Option<PathBuf>,
+    /// The client certificate and its private key, in PEM.
+    pub(crate) certificate: Option<PathBuf>,
+    pub(crate) key: Option<PathBuf>,
+    /// The longest message that the server accepts. Larger records are shortened.
+    #[serde(default = "syslog_message_bytes")]
+    pub(crate) max_message_bytes: usize,
+    /// False for a server or proxy that does not close its side of a connection in order.
+    #[serde(default = "enabled")]
+    pub(crate) confirm_by_close: bool,
+}
+
+/// The default limit of rsyslog.
+const fn syslog_message_bytes() -> usize {
+    8_096
+}
+
+const fn enabled() -> bool {
+    true
 }
 
 impl SyslogServer {
+    fn check(&self) -> anyhow::Result<()> {
+        anyhow::ensure!(
+            self.certificate.is_some() == self.key.is_some(),
+            "[audit.syslog]: set both certificate and key, or neither"
+        );
+        anyhow::ensure!(
+            SYSLOG_MESSAGE_BYTES.contains(&self.max_message_bytes),
+            "[audit.syslog] max_message_bytes: 2048 to 16777216"
+        );
+        self.place().map(drop)
+    }
+
     /// Host and port.
     ///
     /// # Errors
@@ -403,14 +435,15 @@ impl SyslogServer {
     }
 }
 
-fn host_and_port(address: &str) -> Option<(String, u16)> {
+/// Splits `host:port`, and removes the brackets of an IPv6 address.
+pub(crate) fn host_and_port(address: &str) -> Option<(String, u16)> {
     let (host, port) = address.rsplit_once(':')?;
     let host = host.trim_start_matches('[').trim_end_matches(']');
     (!host.is_empty()).then(|| host.to_owned()).zip(port.parse().ok())
 }
 
 /// A collector that gets the records by HTTPS.
-#[derive(Debug, Deserialize)]
+#[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct HttpsCollector {
     pub(crate) url: String,
@@ -456,7 +489,7 @@ impl Audit {
         anyhow::ensure!(self.max_bytes >= AUDIT_LOG_BYTES, "[audit] max_bytes: at least {AUDIT_LOG_BYTES}");
         let is_https = |https: &HttpsCollector| https.url.starts_with("https://");
         anyhow::ensure!(self.https.as_ref().is_none_or(is_https), "[audit.https] url: https://...");
-        self.syslog.as_ref().map_or(Ok(()), |syslog| syslog.place().map(drop))
+        self.syslog.as_ref().map_or(Ok(()), SyslogServer::check)
     }
 }
 
@@ -636,7 +669,8 @@ impl Config {
     }
 
     fn parse(text: &str, environment: impl Iterator<Item = (String, String)>) -> anyhow::Result<Self> {
-        let mut table: Table = files::parse_toml(text)?;
+        // TOML forbids a lone carriage return, so it can only be the line ending of an old editor.
+        let mut table: Table = files::parse_toml(&text.replace("\r\n", "\n").replace('\r', "\n"))?;
         let mut credentials_dir = None;
         for (name, value) in environment {
             if name == CREDENTIALS_VARIABLE {
@@ -645,7 +679,10 @@ impl Config {
             }
             replace(&mut table, &name, value)?;
         }
-        let mut config: Self = table.try_into()?;
+        anyhow::ensure!(!table.is_empty(), "the file has no settings; `conclave operator issue-node` writes one");
+        // The name of the key is on a second line of the error.
+        let one_line = |error: toml::de::Error| anyhow::anyhow!(error.to_string().trim_end().replace('\n', " "));
+        let mut config: Self = table.try_into().map_err(one_line)?;
         config.keys.credentials_dir = credentials_dir;
         if let Some(token) = &mut config.keys.pkcs11 {
             token.refused_pin_note = Some(config.node.data_dir.join(REFUSED_PIN_NOTE));
@@ -718,6 +755,12 @@ pub(crate) fn example_in(data_dir: &Path) -> Config {
     let variables = [("CONCLAVE_NODE_DATA_DIR", data_dir), ("CONCLAVE_KEYS_KEYRING", keyring)];
     let variables = variables.into_iter().map(|(name, value)| (name.to_owned(), value));
     Config::parse(include_str!("../../../deploy/conclave.toml"), variables).expect("the example parses")
+}
+
+/// Parses the example with more sections appended.
+#[cfg(test)]
+pub(crate) fn example_with(sections: &str) -> anyhow::Result<Config> {
+    Config::parse(&format!("{}\n{sections}", include_str!("../../../deploy/conclave.toml")), std::iter::empty())
 }
 
 #[cfg(test)]

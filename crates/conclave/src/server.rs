@@ -1,9 +1,9 @@
 //! `conclave server`: one node, put together.
 //!
-//! The order is the contract. Sockets are bound first, so that a second server fails at once. Then the keyring is
-//! unsealed, the replica opens log and state, and both ports listen. So every client that can connect reaches a node
-//! that serves or says why it does not: a node that waits for a quorum answers that it cannot serve, and a node that is
-//! sealed says so (see [`sealed`]).
+//! The order is the contract. The configuration is validated first (see [`prepare`]). Sockets are bound next, so that a
+//! second server fails at once. Then the keyring is unsealed, the replica opens log and state, and both ports listen.
+//! So every client that can connect reaches a node that serves or says why it does not: a node that waits for a quorum
+//! answers that it cannot serve, and a node that is sealed says so (see [`sealed`]).
 //!
 //! A node that is told to seal itself stops in the order of every stop, and then replaces its program by a new one with
 //! the same process id. To overwrite the keys that we know of would leave the copies that libraries have made; so the
@@ -11,6 +11,7 @@
 
 mod bootstrap;
 mod certificates;
+mod check;
 mod client_port;
 mod console_port;
 mod custody;
@@ -24,6 +25,7 @@ mod metrics;
 mod outlook;
 mod peers_file;
 mod preflight;
+mod prepare;
 mod probes;
 mod providers;
 mod renewal;
@@ -38,7 +40,7 @@ mod trail;
 mod transfers;
 mod unjoined;
 
-use std::io::{self, ErrorKind};
+use std::io;
 use std::net::SocketAddr;
 use std::os::unix::process::CommandExt;
 use std::pin::pin;
@@ -59,8 +61,7 @@ use net::exchange::ServingExchange;
 use net::tls::{PeerDialer, ServerTls};
 use net::{ListenerLimits, ServeHandle};
 use runtime::Runtime;
-use service::{Counts, MonitoringSettings, Service};
-use state::Levels;
+use service::{Counts, Service};
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::Mutex;
 use tokio_util::sync::CancellationToken;
@@ -76,7 +77,9 @@ use crate::harden;
 
 use self::console_port::ConsolePort;
 use self::custody::Custody;
+use self::health::Readiness;
 use self::metrics::{Metrics, OwnPort, Sources};
+use self::prepare::{Prepared, Services};
 use self::renewal::Keeper;
 use self::shutdown::Signals;
 use self::term_count::TermCount;
@@ -119,22 +122,22 @@ impl consensus::Clock for SystemClock {
 pub(crate) fn run(args: &ServerArgs, output: Output) -> anyhow::Result<()> {
     let config = Config::load(&args.config)?;
     let filter = log_filter::parse(&config.log.filter)?;
-    let doubts = preflight::look(&config, args)?;
-    // A node that begins anew leaves its data behind.
-    if !args.rejoin {
-        let (node, cluster) = (&config.node, config.cluster.id);
-        consensus::check_data_dir(&node.data_dir, cluster, node.id, args.levels()).context("the node cannot start")?;
-        sealed::keyring_must_fit(&config)?;
+    if !args.check {
+        log_to_stderr(config.log.format, filter);
     }
+    let prepared = Prepared::load(config, args)?;
+    let runtime = Runtime::new(prepared.config.node.worker_threads)?;
     if args.check {
-        return check(config, args.levels(), doubts, output);
+        let mut checked = Ok(());
+        runtime.run(pin!(async { checked = Box::pin(check::run(prepared, args.levels(), output)).await }));
+        return checked;
     }
-    log_to_stderr(config.log.format, filter);
+    let Prepared { config, keeper, services, defects, warnings } = prepared;
     harden::log_refusals();
-    doubts.iter().for_each(|doubt| tracing::warn!("{doubt}"));
-    let runtime = Runtime::new(config.node.worker_threads)?;
+    warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
+    defects.iter().for_each(|defect| tracing::error!("the node starts with a setting that cannot work: {defect:#}"));
     let mut end = Ok(End::Stopped);
-    runtime.run(pin!(async { end = Box::pin(serve(Arc::new(config), args)).await }));
+    runtime.run(pin!(async { end = Box::pin(serve(config, keeper, services, args)).await }));
     match end? {
         End::Stopped => Ok(()),
         End::AtItsStart => {
@@ -168,64 +171,6 @@ fn begin_anew() -> anyhow::Error {
     anyhow::Error::new(command.exec()).context("the node is sealed and ends, since it could not be started anew")
 }
 
-/// Says whether a node could start with this configuration.
-fn check(config: Config, levels: Levels, mut doubts: Vec<String>, output: Output) -> anyhow::Result<()> {
-    let level = consensus::level_of_data(&config.node.data_dir)?;
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let config = Arc::new(config);
-    match runtime.block_on(sealed::first_attempt(&config))? {
-        Ok(barrier) => bootstrap::check(&barrier, config.cluster.bootstrap_file.as_deref())?,
-        Err(why) => anyhow::ensure!(sealed::needs_an_operator(&config)?, "the node stays sealed: {why}"),
-    }
-    let (keeper, now) = (Keeper::read(&config)?, SystemTime::now());
-    keeper.certificates().must_be_valid(now)?;
-    doubts.extend(keeper.certificates().doubts(now));
-    let _entered = runtime.enter();
-    let ports = [(CLIENT_PORT, config.client.listen), (PEER_PORT, config.peer.listen)];
-    let metrics = config.metrics.listen.map(|address| (METRICS_PORT, address));
-    let console = config.console.as_ref().map(|console| (console_port::NAME, console.listen));
-    for (name, address) in ports.into_iter().chain(metrics).chain(console) {
-        doubts.extend(in_use(name, address)?);
-    }
-    let node = config.node.id;
-    let json = serde_json::json!({
-        "node": node.0,
-        "good": true,
-        "warnings": doubts,
-        "data_level": level.map(|level| level.0),
-        "newest_level": levels.newest.0,
-    });
-    output.print(&json, |out| {
-        doubts.iter().try_for_each(|doubt| writeln!(out, "warning: {doubt}"))?;
-        if let Some(level) = level.filter(|level| *level != levels.newest) {
-            writeln!(
-                out,
-                "the data has level {level}, and this program knows {levels}: the cluster keeps its level \
-                 until all nodes know the next one"
-            )?;
-        }
-        writeln!(out, "good: node {node} can start with this configuration")
-    })
-}
-
-/// Takes a port as a start does, and gives it back. Answers a warning where the port is in use, perhaps by this very
-/// node.
-///
-/// # Errors
-/// An address that this machine does not have, or a port that this user may not take.
-fn in_use(name: &'static str, address: SocketAddr) -> anyhow::Result<Option<String>> {
-    let is_in_use = |error: &anyhow::Error| {
-        error.chain().filter_map(|cause| cause.downcast_ref::<io::Error>()).any(|it| it.kind() == ErrorKind::AddrInUse)
-    };
-    match bind(address) {
-        Ok(_) => Ok(None),
-        Err(error) if is_in_use(&error) => {
-            Ok(Some(format!("{name} {address} is in use, which is right only while this node runs")))
-        }
-        Err(error) => Err(error.context(name)),
-    }
-}
-
 /// The parts of a node that can begin to serve.
 struct Opened {
     client_port: Port,
@@ -241,10 +186,14 @@ struct Opened {
 }
 
 /// Unseals the node and opens what it has; `None` when a signal has come meanwhile.
-async fn open(config: &Arc<Config>, args: &ServerArgs, signals: &Signals) -> anyhow::Result<Option<Opened>> {
+async fn open(
+    config: &Arc<Config>,
+    keeper: Keeper,
+    args: &ServerArgs,
+    signals: &Signals,
+) -> anyhow::Result<Option<Opened>> {
     let mut client_port = Port::Bound(bind(config.client.listen).context(CLIENT_PORT)?);
     let mut peer_port = Port::Bound(bind(config.peer.listen).context(PEER_PORT)?);
-    let keeper = Keeper::read(config)?;
     tokio::spawn(keeper.certificates().clone().watch());
     let (tls, keeper) = (keeper.tls().clone(), keeper.work()?);
     let metrics_port = OwnPort::begin(config.metrics.listen, &tls.client)?;
@@ -307,9 +256,10 @@ async fn open(config: &Arc<Config>, args: &ServerArgs, signals: &Signals) -> any
     }))
 }
 
-async fn serve(config: Arc<Config>, args: &ServerArgs) -> anyhow::Result<End> {
+async fn serve(config: Arc<Config>, keeper: Keeper, services: Services, args: &ServerArgs) -> anyhow::Result<End> {
     let signals = Signals::listen()?;
-    let Some(opened) = Box::pin(open(&config, args, &signals)).await? else { return Ok(End::AtItsStart) };
+    let Services { sinks, key_sources, rotation, monitoring, other_ports } = services;
+    let Some(opened) = Box::pin(open(&config, keeper, args, &signals)).await? else { return Ok(End::AtItsStart) };
     let Opened { client_port, peer_port, metrics_port, console, tls, keeper, barrier, term_count, custody, replica } =
         opened;
     let certificates = keeper.lock().await.unseal(&replica, SystemTime::now());
@@ -323,7 +273,7 @@ async fn serve(config: Arc<Config>, args: &ServerArgs) -> anyhow::Result<End> {
     replica.show_trail(Arc::new(OfPeers { trail: trail.clone(), durable: config.audit.durable }));
     tokio::spawn(trail::keep_copies(replica.clone(), trail.clone()));
     tokio::spawn(trail::keep_anchors(replica.clone(), trail.clone()));
-    let sinks = sinks::start(&config, &trail)?;
+    let sinks = sinks.start(&config.node.data_dir, &trail)?;
     let shared = trail.clone();
     let service = Service::new(
         service::Catalog::new(),
@@ -340,20 +290,10 @@ async fn serve(config: Arc<Config>, args: &ServerArgs) -> anyhow::Result<End> {
     trail.heed(service.requests_under_way());
     custody.tell_transfers(service.record_of_terms());
 
-    let other_addresses =
-        config.metrics.listen.into_iter().chain(config.console.as_ref().map(|console| console.listen));
-    let other_ports: Vec<u16> = other_addresses.map(|address| address.port()).collect();
-    service.fetch_keys_from(config.oidc.key_sources()?, other_ports.clone());
-    service.keep_backups(other_ports.clone());
-    service.rotate(config.rotation.settings(other_ports.clone())?);
-    let monitoring = MonitoringSettings {
-        notify: config.notify.settings().context("[notify]")?,
-        prices: config.usage.prices()?,
-        skips_counting: !config.usage.count_requests,
-        ports: other_ports,
-    };
-    let sink_lag = sinks::lag(sinks.clone(), &trail, config.node.id);
-    service.monitor(monitoring, sink_lag).map_err(|why| anyhow::anyhow!("[notify.smtp] {why}"))?;
+    service.fetch_keys_from(key_sources, other_ports.clone());
+    service.keep_backups(other_ports);
+    service.rotate(rotation);
+    service.monitor(monitoring, sinks.max_lag(&trail));
     let terms_health = service.keep_terms(custody.clone(), config.keys.term_bounds(), config.keys.term_grace());
     let metrics = Metrics::new(Sources {
         service: service.clone(),
@@ -363,7 +303,7 @@ async fn serve(config: Arc<Config>, args: &ServerArgs) -> anyhow::Result<End> {
         terms_health,
         certificates: certificates.clone(),
         trail: trail.clone(),
-        sinks,
+        sinks: sinks.progress(),
         data_dir: config.node.data_dir.clone(),
         clients: OnceLock::new(),
     });
@@ -384,7 +324,7 @@ async fn serve(config: Arc<Config>, args: &ServerArgs) -> anyhow::Result<End> {
     let clients = net::serve_until_retired(
         client_port.into_listener().context(CLIENT_PORT)?,
         &tls.client,
-        client_port::app(&service, &stopping, &metrics, &unjoined),
+        client_port::app(&service, Readiness::start(&service, &trail, &stopping), &stopping, &metrics, &unjoined),
         client_limits(),
         stop_clients.clone(),
         retired,
@@ -443,6 +383,9 @@ async fn serve(config: Arc<Config>, args: &ServerArgs) -> anyhow::Result<End> {
         Ok(Ok(())) => {}
         Ok(Err(reason)) => tracing::warn!(%reason, "the last records of the audit trail are lost"),
         Err(_) => tracing::warn!("the node stops before its last audit records are on the disk"),
+    }
+    if tokio::time::timeout(patience.min(TRAIL_PATIENCE), sinks.drain()).await.is_err() {
+        tracing::warn!("an audit sink has not confirmed the last records; the next start sends them again");
     }
     // The next start may be that of a sealed node, which has nothing else to know root by.
     if let Err(error) = root_certificates::note(&keyring, cluster, &replica.local_state()) {

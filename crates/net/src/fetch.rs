@@ -13,6 +13,7 @@ use hyper::body::Bytes;
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use rustls::pki_types::ServerName;
+use rustls::sign::SingleCertAndKey;
 use rustls::{ClientConfig, RootCertStore};
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::timeout;
@@ -22,7 +23,8 @@ use tokio_util::task::AbortOnDropHandle;
 use types::Plaintext;
 use zeroize::Zeroizing;
 
-use crate::tls::{TlsError, client_config, client_config_of};
+use crate::pki::PrivateKeyPem;
+use crate::tls::{TlsError, certified_key, client_config, client_config_of};
 
 pub(crate) const HTTPS_PORT: u16 = 443;
 const JSON: &str = "application/json";
@@ -74,6 +76,22 @@ pub enum Trust<'a> {
         /// SHA-1 digests in hexadecimal digits.
         thumbprints: &'a [Arc<str>],
     },
+}
+
+impl Trust<'_> {
+    /// Builds a configuration for [`connect_tls`], with an optional client certificate chain and its key in PEM.
+    ///
+    /// # Errors
+    /// The CAs, the certificate or the key cannot be used.
+    pub fn client_config(self, own: Option<(&str, &PrivateKeyPem)>) -> Result<Arc<ClientConfig>, FetchError> {
+        let mut tls = tls_of(self)?;
+        // A server that knows ALPN refuses a client that offers HTTP alone.
+        tls.alpn_protocols.clear();
+        if let Some((certificate, key)) = own {
+            tls.client_auth_cert_resolver = Arc::new(SingleCertAndKey::from(certified_key(certificate, key)?));
+        }
+        Ok(Arc::new(tls))
+    }
 }
 
 /// A document that a server is asked for.
@@ -174,12 +192,9 @@ pub async fn post(
 ///
 /// # Errors
 /// [`FetchError`].
-pub async fn connect_tls(host: &str, port: u16, trust: Trust<'_>) -> Result<TlsStream<TcpStream>, FetchError> {
+pub async fn connect_tls(host: &str, port: u16, tls: Arc<ClientConfig>) -> Result<TlsStream<TcpStream>, FetchError> {
     let name = ServerName::try_from(host.to_owned()).map_err(|_| FetchError::Address)?;
-    let mut tls = tls_of(trust)?;
-    // A server that knows ALPN refuses a client that offers HTTP alone.
-    tls.alpn_protocols.clear();
-    connect(host, port, name, Arc::new(tls), |_, _| true).await
+    connect(host, port, name, tls, |_, _| true).await
 }
 
 fn tls_of(trust: Trust<'_>) -> Result<ClientConfig, FetchError> {
@@ -352,7 +367,8 @@ mod tests {
             assert!(matches!(refused, Err(FetchError::Address)), "{address}");
         }
         // The server ends with a client that says nothing.
-        let stream = connect_tls("localhost", port, Trust::Authorities(&ca)).await.unwrap();
+        let stream =
+            connect_tls("localhost", port, Trust::Authorities(&ca).client_config(None).unwrap()).await.unwrap();
         assert_eq!(stream.get_ref().1.alpn_protocol(), None);
     }
 

@@ -79,7 +79,7 @@ mod vault;
 mod watch;
 mod work;
 
-pub use self::monitoring::{MailServer, MailTls, MonitoringSettings, NotifySettings};
+pub use self::monitoring::{MailServer, MailTls, Monitoring, MonitoringSettings, NotifySettings};
 pub use ::monitoring::{Prices, TrialKind};
 pub use authorities::{AuthorityStatus, EndingClient, ListCertificatesOutput, NodeCertificate};
 pub use authorize::{Action, Decision, Effect};

@@ -453,14 +453,37 @@ pub(crate) fn unpacked(target: &Path, package: &str, program: &str) -> Result<Pa
     if exists(programs.join(program), "--version") {
         return Ok(programs);
     }
-    let missing = || format!("{program} is missing, and Debian's package {package} cannot be unpacked");
-    if rustix::process::geteuid().is_root() {
-        update_debian_lists().with_context(missing)?;
-    }
-    fs::create_dir_all(&directory)?;
-    let script = r#"cd "$1" && apt-get download "$0" && dpkg-deb --extract "$0"_*.deb . && rm "$0"_*.deb"#;
-    Step::new("debian package", "sh").args(["-euc", script, package]).args([&directory]).run().with_context(missing)?;
+    unpack(&directory, &[package], program)?;
     Ok(programs)
+}
+
+/// Returns the directory into which rsyslog, its TLS driver and their libraries are unpacked. Installing the package
+/// would replace the system's syslog service.
+///
+/// # Errors
+/// A package cannot be downloaded.
+pub(crate) fn rsyslog(target: &Path) -> Result<PathBuf> {
+    let directory = target.join("tools/rsyslog");
+    // The server is unpacked last.
+    if !directory.join("usr/sbin/rsyslogd").is_file() {
+        unpack(&directory, &["libestr0", "libfastjson4", "rsyslog-gnutls", "rsyslog"], "rsyslogd")?;
+    }
+    Ok(directory)
+}
+
+/// Downloads the Debian packages that provide `program` and extracts them into a directory.
+fn unpack(directory: &Path, packages: &[&str], program: &str) -> Result<()> {
+    let script = r#"cd "$1" && apt-get download "$0" && dpkg-deb --extract "$0"_*.deb . && rm "$0"_*.deb"#;
+    for package in packages {
+        let missing = || format!("{program} is missing, and Debian's package {package} cannot be unpacked");
+        if rustix::process::geteuid().is_root() {
+            update_debian_lists().with_context(missing)?;
+        }
+        fs::create_dir_all(directory)?;
+        let step = Step::new("debian package", "sh").args(["-euc", script, package]).args([directory]);
+        step.run().with_context(missing)?;
+    }
+    Ok(())
 }
 
 /// The AWS CLI 2, from conda-forge.

@@ -73,6 +73,8 @@ const MONGODB_TESTS: &[&str] = &["kms_clients::mongodb_", "rotators::databases_"
 const MYSQL_TESTS: &[&str] = &["mysql::"];
 /// The tests that need an S3-compatible store.
 const STORE_TESTS: &[&str] = &["backup::stores_"];
+/// The tests that need rsyslog.
+const RSYSLOG_TESTS: &[&str] = &["audit_sinks::rsyslog_"];
 /// The module of the tests that need Prometheus.
 const PROMETHEUS_TESTS: &[&str] = &["monitoring::"];
 /// The module of the tests that need Terraform.
@@ -84,7 +86,7 @@ const KUBERNETES_TESTS: &[&str] = &["kubernetes::"];
 /// The module of the tests of the package for Debian.
 const DEBIAN_TESTS: &[&str] = &["package::"];
 /// The tests that look at what servers ask of the kernel.
-const STRACE_TESTS: &[&str] = &["audit_trail::the_record_", "synced::"];
+const STRACE_TESTS: &[&str] = &["audit_trail::the_record_", "probes::hanging_disk_", "synced::"];
 /// The tests of the console in a browser.
 const BROWSER_TESTS: &[&str] = &["console::browser_"];
 /// The tests in which clocks are wrong.
@@ -133,6 +135,7 @@ struct Provided {
     aws_cli: Option<PathBuf>,
     go: Option<PathBuf>,
     strace: Option<PathBuf>,
+    rsyslog: Option<PathBuf>,
     faketime: Option<PathBuf>,
     chromium: Option<PathBuf>,
     softhsm: Option<PathBuf>,
@@ -173,6 +176,11 @@ impl Provided {
             Ok(strace) => provided.strace = Some(strace),
             Err(error) if skip_missing => provided.skipped.push((STRACE_TESTS, error)),
             Err(error) => return Err(error.context("tests need strace; --skip-missing runs the others")),
+        }
+        match provision::rsyslog(target) {
+            Ok(rsyslog) => provided.rsyslog = Some(rsyslog),
+            Err(error) if skip_missing => provided.skipped.push((RSYSLOG_TESTS, error)),
+            Err(error) => return Err(error.context("tests need rsyslog; --skip-missing runs the others")),
         }
         match provision::chromium() {
             Ok(chromium) => provided.chromium = Some(chromium),
@@ -270,6 +278,7 @@ impl Provided {
             ("CONCLAVE_TEST_AWS_CLI", &self.aws_cli),
             ("CONCLAVE_TEST_GO", &self.go),
             ("CONCLAVE_TEST_STRACE", &self.strace),
+            ("CONCLAVE_TEST_RSYSLOG", &self.rsyslog),
             ("CONCLAVE_TEST_FAKETIME", &self.faketime),
             ("CONCLAVE_TEST_CHROMIUM", &self.chromium),
             ("CONCLAVE_TEST_SOFTHSM", &self.softhsm),

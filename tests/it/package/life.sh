@@ -4,6 +4,9 @@
 dpkg --install /first/conclave_*.deb > said
 grep 'conclave dev' said
 test "$(stat --format='%U %a' /etc/conclave /var/lib/conclave | uniq)" = 'conclave 700'
+test "$(stat --format='%U:%G %a' /var/log/conclave)" = 'conclave:conclave 750'
+zcat /usr/share/doc/conclave/changelog.gz | grep '^conclave ('
+grep /usr/share/common-licenses/Apache-2.0 /usr/share/doc/conclave/copyright
 
 # A user without root tries it.
 useradd --home-dir /anna --create-home anna
@@ -25,12 +28,18 @@ conclave operator issue-node --dir operator --id 1 --host 127.0.0.1 --bind 127.0
 cp -rT node1 /etc/conclave
 mv /etc/conclave/data /var/lib/conclave/data
 chown -R conclave:conclave /etc/conclave /var/lib/conclave
+printf '[audit.file]\npath = "/var/log/conclave/audit.json"\n' >> /etc/conclave/conclave.toml
+# The umask is that of the systemd unit.
 setpriv --reuid=conclave --regid=conclave --init-groups --reset-env \
-    conclave server --config /etc/conclave/conclave.toml &
+    sh -c 'umask 077 && exec conclave server --config /etc/conclave/conclave.toml' &
 node=$!
 . operator/env
 until conclave cluster status; do kill -0 $node; sleep 0.1; done
 printf %s hunter2 | conclave secret create db
+
+# A log shipper in the node's group can read the audit file.
+until grep -q CreateSecret /var/log/conclave/audit.json; do kill -0 $node; sleep 0.1; done
+setpriv --reuid=anna --regid=anna --groups=conclave grep -q CreateSecret /var/log/conclave/audit.json
 
 # An upgrade replaces the program, and leaves the process and its configuration alone.
 dpkg --install /second/conclave_*.deb > said

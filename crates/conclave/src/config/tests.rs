@@ -235,6 +235,17 @@ fn characters_that_only_look_right_are_named_with_their_line() {
 }
 
 #[test]
+fn line_endings_do_not_matter_and_rejections_name_the_cause() {
+    for ending in ["\r\n", "\r"] {
+        assert_eq!(parse(&EXAMPLE.replace('\n', ending), &[]).unwrap().node.worker_threads, 4);
+    }
+    for (text, cause) in [("# empty\n", "no settings"), (&EXAMPLE.replacen("id = 1", "id = \"1\"", 1), "`node.id`")] {
+        let error = format!("{:#}", parse(text, &[]).unwrap_err());
+        assert!(error.contains(cause) && !error.contains('\n'), "{error}");
+    }
+}
+
+#[test]
 fn impossible_values_are_refused() {
     for (from, to) in
         [("id = 1", "id = 0"), ("regions = [", "regions = [] #"), ("worker_threads = ", "worker_threads = 0 #")]

@@ -15,6 +15,7 @@ use tokio_util::sync::CancellationToken;
 use types::{ApiError, ErrorCode};
 
 use super::expelled::refused;
+use super::health::Readiness;
 use super::metrics::{self, Metrics};
 use super::probes::{self, Pace};
 use super::unjoined::{self, Unjoined};
@@ -26,20 +27,21 @@ pub(super) const SEAL_SERVICE: &str = "/conclave.cluster.v1.Seal/";
 /// Everything that the client port answers.
 pub(super) fn app(
     service: &Service,
+    readiness: Arc<Readiness>,
     stopping: &CancellationToken,
     metrics: &Arc<Metrics>,
     unjoined: &Arc<Unjoined>,
 ) -> Handler {
     let not_in_a_cluster = from_fn_with_state(unjoined.clone(), unjoined::is_not_ready);
     let is_ready = {
-        let (service, stopping, unjoined) = (service.clone(), stopping.clone(), unjoined.clone());
-        move || unjoined.advice().is_none() && health::why_not_ready(&service, &stopping).is_none()
+        let (readiness, unjoined) = (readiness.clone(), unjoined.clone());
+        move || unjoined.advice().is_none() && readiness.failure().is_none()
     };
     let fronts = fronts(service, unjoined.clone());
     let router = Router::new()
         .route("/healthz", get(health::live).with_state(service.replica().clone()))
         .route("/metrics", get(metrics::of_node).with_state(metrics.clone()))
-        .route("/readyz", get(health::ready).with_state((service.clone(), stopping.clone())).layer(not_in_a_cluster))
+        .route("/readyz", get(health::ready).with_state(readiness).layer(not_in_a_cluster))
         .merge(grpc_health::routes(is_ready, stopping))
         .layer(from_fn_with_state(Arc::<Pace>::default(), probes::in_turn))
         .fallback_service(fronts.clone());

@@ -1,4 +1,4 @@
-//! The checks of a start before it opens or writes anything. `server --check` makes the same ones.
+//! Checks of ports, paths and file ownership, before a start opens or writes anything.
 
 use std::fs;
 use std::io;
@@ -31,8 +31,10 @@ const FILES: [&str; 11] = [
     RENEWED[1],
 ];
 const DIRECTORIES: [&str; 3] = ["log", "state", "incoming"];
+const DIRECTORY_ACCESS: Access = Access::READ_OK.union(Access::WRITE_OK).union(Access::EXEC_OK);
 /// Name of the keyfile in the configuration.
 const KEYFILE: &str = "[keys] keyfile";
+const BOOTSTRAP_FILE: &str = "[cluster] bootstrap_file";
 /// Files under these directories that are looked at.
 const MOST_FILES: usize = 20_000;
 
@@ -45,6 +47,11 @@ pub(super) fn look(config: &Config, args: &ServerArgs) -> anyhow::Result<Vec<Str
     let ports = [("[client] listen", config.client.listen), ("[peer] listen", config.peer.listen)];
     let console = config.console.as_ref().map(|console| ("[console] listen", console.listen));
     ports_must_differ(&ports.into_iter().chain(metrics).chain(console).collect::<Vec<_>>())?;
+    // A node can start without a keyfile or a bootstrap file.
+    let mut required = paths(config).into_iter().filter(|(name, _)| ![KEYFILE, BOOTSTRAP_FILE].contains(name));
+    if let Some((name, _)) = required.find(|(_, path)| path.is_some_and(|path| path.as_os_str().is_empty())) {
+        bail!("{name} is empty: set it to a path");
+    }
     let data_dir = &config.node.data_dir;
     let metadata = match fs::metadata(data_dir) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => bail!(
@@ -92,13 +99,24 @@ fn ports_must_differ(ports: &[(&str, SocketAddr)]) -> anyhow::Result<()> {
 
 /// Refuses a data directory with files that this user cannot use.
 fn must_be_usable(data_dir: &Path, own: u32) -> anyhow::Result<()> {
-    let directory = Access::READ_OK | Access::WRITE_OK | Access::EXEC_OK;
-    may_use(data_dir, data_dir, directory, own)?;
+    may_use(data_dir, data_dir, DIRECTORY_ACCESS, own)?;
     FILES.iter().try_for_each(|name| may_use(data_dir, &data_dir.join(name), Access::READ_OK, own))?;
-    let mut directories: Vec<PathBuf> = DIRECTORIES.iter().map(|name| data_dir.join(name)).collect();
+    trees_must_be_usable(data_dir, &DIRECTORIES, own)
+}
+
+/// Checks that this user can write the audit trail. A node that cannot still starts, but it serves no secrets.
+///
+/// # Errors
+/// The first file that cannot be used, with the command that fixes it.
+pub(super) fn trail_must_be_usable(data_dir: &Path) -> anyhow::Result<()> {
+    trees_must_be_usable(data_dir, &[super::trail::FOLDER], own_id())
+}
+
+fn trees_must_be_usable(data_dir: &Path, names: &[&str], own: u32) -> anyhow::Result<()> {
+    let mut directories: Vec<PathBuf> = names.iter().map(|name| data_dir.join(name)).collect();
     let mut left = MOST_FILES;
     while let Some(path) = directories.pop() {
-        may_use(data_dir, &path, directory, own)?;
+        may_use(data_dir, &path, DIRECTORY_ACCESS, own)?;
         // Files come and go in the directory of a node that runs.
         for entry in fs::read_dir(&path).into_iter().flatten().flatten() {
             let Some(fewer) = left.checked_sub(1) else { return Ok(()) };
@@ -131,11 +149,12 @@ fn may_use(data_dir: &Path, path: &Path, access: Access, own: u32) -> anyhow::Re
 }
 
 /// The paths in the configuration.
-fn paths(config: &Config) -> [(&'static str, Option<&PathBuf>); 12] {
+fn paths(config: &Config) -> [(&'static str, Option<&PathBuf>); 17] {
+    let (syslog, https) = (config.audit.syslog.as_ref(), config.audit.https.as_ref());
     let (client, peer, keys) = (&config.client, &config.peer, &config.keys);
     [
         ("[node] data_dir", Some(&config.node.data_dir)),
-        ("[cluster] bootstrap_file", config.cluster.bootstrap_file.as_ref()),
+        (BOOTSTRAP_FILE, config.cluster.bootstrap_file.as_ref()),
         ("[client] certificate", Some(&client.certificate)),
         ("[client] key", Some(&client.key)),
         ("[client] client_ca", Some(&client.client_ca)),
@@ -144,14 +163,22 @@ fn paths(config: &Config) -> [(&'static str, Option<&PathBuf>); 12] {
         ("[peer] node_ca", Some(&peer.node_ca)),
         ("[console] certificate", config.console.as_ref().and_then(|console| console.certificate.as_ref())),
         ("[console] key", config.console.as_ref().and_then(|console| console.key.as_ref())),
+        ("[audit.syslog] ca", syslog.and_then(|syslog| syslog.ca.as_ref())),
+        ("[audit.syslog] certificate", syslog.and_then(|syslog| syslog.certificate.as_ref())),
+        ("[audit.syslog] key", syslog.and_then(|syslog| syslog.key.as_ref())),
+        ("[audit.https] ca", https.and_then(|https| https.ca.as_ref())),
+        ("[audit.https] authorization_file", https.and_then(|https| https.authorization_file.as_ref())),
         ("[keys] keyring", Some(&keys.keyring)),
         (KEYFILE, keys.keyfile.as_ref()),
     ]
 }
 
 fn relative_paths(config: &Config) -> Vec<String> {
-    let relative =
-        paths(config).into_iter().filter_map(|(name, path)| Some((name, path.filter(|path| path.is_relative())?)));
+    let written = ("[audit.file] path", config.audit.file.as_ref().map(|file| &file.path));
+    let relative = paths(config)
+        .into_iter()
+        .chain([written])
+        .filter_map(|(name, path)| Some((name, path.filter(|path| path.is_relative())?)));
     let told = relative.map(|(name, path)| {
         format!(
             "{name} = \"{}\" is relative: it counts from the directory that the server is started in",
@@ -197,6 +224,8 @@ mod tests {
         assert!(told.len() == 1 && told[0].starts_with("[keys] keyfile = \"root.keyfile\" is relative"), "{told:?}");
         config.node.data_dir = dir.path().join("none");
         assert!(refused(&config, &args()).contains("is not there"));
+        config.client.key = PathBuf::new();
+        assert!(refused(&config, &args()).starts_with("[client] key is empty"));
     }
 
     #[test]

@@ -67,6 +67,7 @@ pub(crate) use self::usage::GetUsageReport;
 use self::workers::Workers;
 use crate::declare::{plain_write, use_case};
 use crate::door::Door;
+use crate::reach::{Destinations, Reach};
 use crate::replicated::Replicated;
 use crate::service::Service;
 
@@ -83,6 +84,35 @@ pub struct MonitoringSettings {
     pub ports: Vec<u16>,
 }
 
+impl MonitoringSettings {
+    /// Validates the settings without starting anything.
+    ///
+    /// # Errors
+    /// The setting of the mail server that cannot be used.
+    pub fn prepare(self) -> Result<Monitoring, String> {
+        let Self { notify, prices, skips_counting, ports } = self;
+        let destinations = notify.destinations();
+        let receivers = Receivers::new(notify, Reach::default())?;
+        Ok(Monitoring { receivers, destinations, prices, skips_counting, ports })
+    }
+}
+
+/// Validated settings for [`Service::monitor`].
+pub struct Monitoring {
+    /// The receivers' reach is a placeholder until the cluster's members are known.
+    receivers: Receivers,
+    destinations: Destinations,
+    prices: Prices,
+    skips_counting: bool,
+    ports: Vec<u16>,
+}
+
+impl std::fmt::Debug for Monitoring {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Monitoring").finish_non_exhaustive()
+    }
+}
+
 /// The settings as the node uses them.
 pub(crate) struct Monitor {
     receivers: Arc<Receivers>,
@@ -94,17 +124,10 @@ pub(crate) struct Monitor {
 impl Service {
     /// Has the node count its requests, and look after alarms and messages whenever it leads. `sink_lag` tells how
     /// many audit records the slowest receiver of this node's trail lacks.
-    ///
-    /// # Errors
-    /// The setting of the mail server that cannot be used.
-    pub fn monitor(
-        &self,
-        settings: MonitoringSettings,
-        sink_lag: impl Fn() -> u64 + Send + 'static,
-    ) -> Result<(), String> {
-        let MonitoringSettings { notify, prices, skips_counting, ports } = settings;
-        let reach = self.reach(notify.destinations(), ports);
-        let receivers = Arc::new(Receivers::new(notify, reach)?);
+    pub fn monitor(&self, settings: Monitoring, sink_lag: impl Fn() -> u64 + Send + 'static) {
+        let Monitoring { mut receivers, destinations, prices, skips_counting, ports } = settings;
+        receivers.reach = self.reach(destinations, ports);
+        let receivers = Arc::new(receivers);
         let (rules, workers) = (Arc::<RuleCache>::default(), Workers::for_requests());
         self.door.monitor.get_or_init(|| Monitor {
             receivers: receivers.clone(),
@@ -119,7 +142,6 @@ impl Service {
         tasks::spawn(measure::run(door.clone(), sink_lag));
         tasks::spawn(evaluate::run(door.clone(), rules));
         tasks::spawn(deliver::run(door, receivers));
-        Ok(())
     }
 }
 

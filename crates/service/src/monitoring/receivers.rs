@@ -85,7 +85,7 @@ pub(super) enum Outgoing {
 
 pub(super) struct Receivers {
     destinations: Destinations,
-    reach: Reach,
+    pub(super) reach: Reach,
     allow_loopback: bool,
     authorities: Option<String>,
     signer: Option<Signer>,

@@ -25,7 +25,7 @@ pub(in crate::server) struct Sources {
     pub(in crate::server) terms_health: Arc<TermsHealth>,
     pub(in crate::server) certificates: Arc<Certificates>,
     pub(in crate::server) trail: Arc<NodeTrail>,
-    pub(in crate::server) sinks: Vec<Progress>,
+    pub(in crate::server) sinks: Vec<Arc<Progress>>,
     pub(in crate::server) data_dir: PathBuf,
     /// Counters of the client port; absent until it serves.
     pub(in crate::server) clients: OnceLock<Arc<ListenerStats>>,
@@ -46,8 +46,9 @@ impl Sources {
         rotations(&sheet, self.service.rotation_counts());
         let created = self.keeper.terms(state.keyring().map(Arc::as_ref)).ok().and_then(|terms| terms.created);
         terms(&sheet, &self.barrier, created, now, self.terms_health.is_overdue());
-        let lag = |sink: &Progress| (sink.sink, self.trail.own_count_after(sink.sent()) as f64);
+        let lag = |sink: &Arc<Progress>| (sink.sink, sink.lag(&self.trail) as f64);
         audit_trail(&sheet, self.trail.figures(), self.trail.ready().is_ok(), self.sinks.iter().map(lag));
+        sink_losses(&sheet, &self.sinks);
         if let Some(stats) = self.clients.get() {
             clients(&sheet, stats);
         }
@@ -154,6 +155,15 @@ fn audit_trail(sheet: &Sheet, figures: TrailFigures, is_ready: bool, lags: impl 
     let help = "Audit records that were evicted for lack of space and would otherwise still be kept.";
     sheet.gauge("audit_evicted_records", help, evicted as f64);
     sheet.gauges("audit_sink_lag_records", "Audit records that a sink has not taken yet.", "sink", lags);
+}
+
+/// Shows the records that sinks did not deliver in full.
+fn sink_losses(sheet: &Sheet, sinks: &[Arc<Progress>]) {
+    let each = |count: fn(&Progress) -> u64| sinks.iter().map(|sink| (sink.sink, count(sink))).collect::<Vec<_>>();
+    let help = "Audit records that the receiver rejected permanently, or that left the trail before they were sent.";
+    sheet.counters("audit_sink_skipped_records_total", help, "sink", &each(Progress::skipped));
+    let help = "Audit records that were sent without their largest fields.";
+    sheet.counters("audit_sink_shortened_records_total", help, "sink", &each(Progress::shortened));
 }
 
 #[cfg(test)]

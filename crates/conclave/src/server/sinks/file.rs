@@ -1,73 +1,151 @@
-//! Records in a file, a line each.
+//! The file sink: one line per record. A record is confirmed when the file has been synced.
 
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, Write};
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
-use std::path::PathBuf;
+use std::fs::{self, File, OpenOptions, Permissions};
+use std::io::{self, ErrorKind, Write};
+use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt, PermissionsExt};
+use std::path::{Path, PathBuf};
 
-use anyhow::Context;
+use anyhow::{Context, bail, ensure};
+use rustix::fs::{Access, access};
 
-use super::{Event, lines};
+use super::event::lines;
+use super::feed::Feed;
+use super::{BATCH_BYTES, Step};
 
-/// A file that others may rotate: when it is gone from its place, a new one is made there.
+/// Mode of a new file. A log shipper reads it as a member of the node's group.
+const MODE: u32 = 0o640;
+
+/// Appends to a file that other programs may rotate. If the file is renamed or removed, a new one is created.
 pub(super) struct FileSink {
     path: PathBuf,
     open: Option<File>,
+    /// True if a failed write or a crash may have left half a line, which must not swallow the next record.
+    is_mid_line: bool,
 }
 
 impl FileSink {
     pub(super) const fn new(path: PathBuf) -> Self {
-        Self { path, open: None }
+        Self { path, open: None, is_mid_line: false }
     }
 
-    pub(super) fn send(&mut self, events: &[Event]) -> anyhow::Result<()> {
-        self.write(lines(events).as_bytes()).with_context(|| format!("cannot write {}", self.path.display()))
+    /// Checks that the file can be written. It is not opened, because opening a FIFO blocks.
+    pub(super) fn validate(&self) -> anyhow::Result<()> {
+        let (path, directory) = (self.path.display(), self.directory());
+        ensure!(!self.path.as_os_str().is_empty(), "path is empty");
+        match fs::metadata(&self.path) {
+            Ok(metadata) if metadata.is_dir() => bail!("path {path} is a directory: name a file in it"),
+            Ok(_) => access(&self.path, Access::WRITE_OK).with_context(|| format!("cannot write {path}")),
+            Err(error) if error.kind() == ErrorKind::NotFound => {
+                ensure!(!self.path.to_string_lossy().ends_with('/'), "path {path} ends with a slash: name a file");
+                access(directory, Access::WRITE_OK | Access::EXEC_OK).with_context(|| {
+                    format!("cannot create {path}: {} must exist and be writable by this user", directory.display())
+                })
+            }
+            Err(error) => Err(error).with_context(|| format!("cannot write {path}")),
+        }
     }
 
-    fn write(&mut self, lines: &[u8]) -> io::Result<()> {
+    pub(super) fn step(&mut self, feed: &mut Feed) -> anyhow::Result<Step> {
+        let batch = feed.peek(BATCH_BYTES)?;
+        let Some(last) = batch.last() else { return Ok(Step::Idle) };
+        self.append(&lines(&batch)).with_context(|| format!("cannot write {}", self.path.display()))?;
+        feed.confirm(last.sequence);
+        Ok(Step::after_batch(feed))
+    }
+
+    fn append(&mut self, lines: &str) -> io::Result<()> {
         let mut file = match self.open.take().filter(|file| self.is_in_place(file)) {
             Some(file) => file,
-            None => OpenOptions::new().append(true).create(true).mode(0o600).open(&self.path)?,
+            None => self.reopen()?,
         };
-        let metadata = file.metadata()?;
-        if !metadata.is_file() {
-            // A pipe, such as /dev/stdout in a container, can be neither synced nor cut.
-            file.write_all(lines)?;
-        } else if let Err(error) = file.write_all(lines).and_then(|()| file.sync_data()) {
-            // All of it comes again, so that no line is broken.
-            file.set_len(metadata.len())?;
+        let before = file.metadata()?;
+        if std::mem::replace(&mut self.is_mid_line, true) {
+            file.write_all(b"\n")?;
+        }
+        if !before.is_file() {
+            // A pipe, such as /dev/stdout in a container, can be neither synced nor truncated.
+            file.write_all(lines.as_bytes())?;
+        } else if let Err(error) = file.write_all(lines.as_bytes()).and_then(|()| file.sync_data()) {
+            // The batch will be written again. If truncation fails too, `reopen` finds the partial line.
+            if file.metadata().is_ok_and(|after| after.len() > before.len()) {
+                let _truncated = file.set_len(before.len());
+            }
             return Err(error);
         }
-        self.open = Some(file);
+        (self.open, self.is_mid_line) = (Some(file), false);
         Ok(())
+    }
+
+    fn reopen(&mut self) -> io::Result<File> {
+        let file = match OpenOptions::new().append(true).create_new(true).mode(MODE).open(&self.path) {
+            Ok(file) => {
+                // The umask of the systemd unit removes the group's bits.
+                if let Err(error) = file.set_permissions(Permissions::from_mode(MODE)) {
+                    tracing::warn!(%error, path = %self.path.display(), "cannot make the audit file group-readable");
+                }
+                if let Err(error) = File::open(self.directory()).and_then(|directory| directory.sync_all()) {
+                    tracing::warn!(%error, path = %self.path.display(), "cannot sync the directory of the audit file");
+                }
+                file
+            }
+            // `create` covers a symbolic link whose target does not exist yet.
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => {
+                OpenOptions::new().append(true).create(true).mode(MODE).open(&self.path)?
+            }
+            Err(error) => return Err(error),
+        };
+        let metadata = file.metadata()?;
+        if metadata.is_file() {
+            self.is_mid_line = metadata.len().checked_sub(1).is_some_and(|last| !self.has_newline_at(last));
+        }
+        Ok(file)
+    }
+
+    /// Returns false for a write-only file too, where the cost is an empty line.
+    fn has_newline_at(&self, offset: u64) -> bool {
+        let mut byte = [0];
+        File::open(&self.path).and_then(|file| file.read_exact_at(&mut byte, offset)).is_ok() && byte == *b"\n"
     }
 
     fn is_in_place(&self, file: &File) -> bool {
         let (Ok(open), Ok(there)) = (file.metadata(), fs::metadata(&self.path)) else { return false };
         (open.dev(), open.ino()) == (there.dev(), there.ino())
     }
+
+    fn directory(&self) -> &Path {
+        self.path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use types::Timestamp;
-
     use super::*;
 
     #[test]
-    fn a_file_that_was_rotated_is_followed_by_a_new_one() {
+    fn a_rotated_file_is_followed_by_a_new_group_readable_one() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("audit.json");
         let mut sink = FileSink::new(path.clone());
-        let event = |json: &str| Event { time: Timestamp::ZERO, json: json.to_owned() };
-        sink.send(&[event("1"), event("2")]).unwrap();
-        sink.send(&[event("3")]).unwrap();
+        sink.append("1\n2\n").unwrap();
+        sink.append("3\n").unwrap();
         fs::rename(&path, dir.path().join("audit.json.1")).unwrap();
-        sink.send(&[event("4")]).unwrap();
+        sink.append("4\n").unwrap();
         assert_eq!(fs::read_to_string(dir.path().join("audit.json.1")).unwrap(), "1\n2\n3\n");
         assert_eq!(fs::read_to_string(&path).unwrap(), "4\n");
+        assert_eq!(fs::metadata(&path).unwrap().mode() & 0o777, 0o640);
         fs::remove_file(&path).unwrap();
         fs::create_dir(&path).unwrap();
-        assert!(sink.send(&[event("5")]).unwrap_err().to_string().contains("audit.json"));
+        assert!(sink.append("5\n").is_err());
+    }
+
+    #[test]
+    fn a_partial_line_does_not_swallow_the_next_record() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("audit.json");
+        for (before, after) in [("1\n{\"cut", "1\n{\"cut\n2\n"), ("1\n", "1\n2\n"), ("", "2\n")] {
+            fs::write(&path, before).unwrap();
+            FileSink::new(path.clone()).append("2\n").unwrap();
+            assert_eq!(fs::read_to_string(&path).unwrap(), after);
+        }
     }
 }

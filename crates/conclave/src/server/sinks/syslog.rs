@@ -1,74 +1,253 @@
-//! Records to a server of syslog over TLS: RFC 5425, with messages of RFC 5424.
+//! The syslog sink: RFC 5424 messages over TLS (RFC 5425).
 //!
-//! The protocol has no answer. What a server has not read when it ends is lost to it, and is in the trail.
+//! Syslog has no acknowledgements, and a successful write only proves that the local kernel has the data. The one
+//! signal that a server gives is how it closes the connection: it sees our `close_notify` only after it has read all
+//! earlier messages, and closing a socket with unread data resets the connection. So the sink closes each connection
+//! after a while, and an orderly close by the server confirms its records. If a connection ends in any other way, all
+//! of its records are sent again.
+//!
+//! The lag metric does not wait for the close. It counts a record as delivered once the connection has outlived it by
+//! a short time, and counts it again if the connection then fails.
 
+use std::collections::VecDeque;
 use std::fmt::Write as _;
+use std::io::{self, ErrorKind};
+use std::sync::Arc;
+use std::time::{Duration, Instant, SystemTime};
 
-use anyhow::Context;
-use tokio::io::{AsyncWrite, AsyncWriteExt};
-use tokio::time::timeout;
+use anyhow::{Context, bail, ensure};
+use cli::files;
+use cli::validity::not_at;
+use net::pki::{self, PrivateKeyPem};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio::time::{sleep, timeout};
+use tokio_rustls::client::TlsStream;
+use tokio_rustls::rustls::ClientConfig;
+use tokio_rustls::rustls::pki_types::ServerName;
 
-use super::{Event, SEND_TIMEOUT, authorities, trust};
-use crate::config::SyslogServer;
+use super::event::Event;
+use super::feed::Feed;
+use super::{Authorities, BATCH_BYTES, SEND_TIMEOUT, Step, read_pem, validate_authorities};
+use crate::config::{SyslogServer, host_and_port};
 
-/// Facility 13, audit, and severity 6, information.
+/// Facility 13 (log audit), severity 6 (informational).
 const PRIORITY: u8 = 13 * 8 + 6;
+/// Maximum length of the HOSTNAME field.
+const HOSTNAME_BYTES: usize = 255;
+/// Consecutive lost connections after which each connection carries one batch and is closed at once. Otherwise a
+/// server with a short idle timeout would never confirm anything.
+const UNSTABLE_AFTER: u32 = 2;
+/// Minimum time to wait for a reset that may be in flight.
+const MIN_GRACE: Duration = Duration::from_millis(250);
 
-/// A connection over TLS.
-type Connection = Box<dyn AsyncWrite + Send + Unpin>;
+#[derive(Clone, Copy)]
+struct Timing {
+    /// Time after which a record on an open connection leaves the lag metric.
+    settle: Duration,
+    /// Idle time and age at which a connection is closed. The age bounds the duplicates after a failure.
+    idle: Duration,
+    lifetime: Duration,
+    /// Time for the server to read the remaining messages and close the connection.
+    close: Duration,
+}
+
+const TIMING: Timing = Timing {
+    settle: Duration::from_secs(2),
+    idle: Duration::from_secs(10),
+    lifetime: Duration::from_secs(30),
+    close: SEND_TIMEOUT,
+};
 
 pub(super) struct SyslogSink {
-    host: String,
-    port: u16,
-    authorities: Option<String>,
+    config: SyslogServer,
+    hostname: String,
+    timing: Timing,
     connection: Option<Connection>,
+    /// Connections that were lost since the last confirmation.
+    lost: u32,
 }
 
 impl SyslogSink {
-    pub(super) fn new(config: &SyslogServer) -> anyhow::Result<Self> {
-        let (host, port) = config.place()?;
-        Ok(Self { host, port, authorities: authorities(config.ca.as_deref())?, connection: None })
+    /// Creates a sink whose messages carry the host of `advertised`, which is this node's `host:port`.
+    ///
+    /// # Errors
+    /// A file that the configuration names cannot be read, or the client certificate is unusable.
+    pub(super) fn new(config: SyslogServer, advertised: &str) -> anyhow::Result<Self> {
+        let is_valid = |host: &String| host.len() <= HOSTNAME_BYTES && host.bytes().all(|byte| byte.is_ascii_graphic());
+        let hostname = host_and_port(advertised).map(|(host, _)| host).filter(is_valid).unwrap_or_else(|| "-".into());
+        let sink = Self { config, hostname, timing: TIMING, connection: None, lost: 0 };
+        Authorities::read(sink.config.ca.as_deref())?;
+        if sink.config.certificate.is_some() {
+            validate_authorities(sink.config.ca.as_deref())?;
+            sink.tls()?;
+        }
+        Ok(sink)
     }
 
-    pub(super) async fn send(&mut self, events: &[Event]) -> anyhow::Result<()> {
-        let messages: String = events.iter().map(message).collect();
-        timeout(SEND_TIMEOUT, self.write(messages.as_bytes())).await.context("the server does not read")?
+    pub(super) fn validate(&self) -> anyhow::Result<()> {
+        let (host, port) = self.config.place()?;
+        ensure!(
+            ServerName::try_from(host).is_ok() && port > 0,
+            "address must be host:port without a scheme, such as siem.example.com:6514"
+        );
+        if let Some(path) = &self.config.certificate {
+            let validities = pki::validities(&files::read_text(path)?).with_context(|| path.display().to_string())?;
+            if let Some(reason) = validities.first().and_then(|valid| not_at(SystemTime::now(), path, valid)) {
+                bail!(reason);
+            }
+        }
+        validate_authorities(self.config.ca.as_deref())
     }
 
-    async fn write(&mut self, messages: &[u8]) -> anyhow::Result<()> {
-        // One that breaks, or is given up in the middle of a message, is not used again.
-        let mut connection: Connection = match self.connection.take() {
+    pub(super) async fn step(&mut self, feed: &mut Feed, is_stopping: bool) -> anyhow::Result<Step> {
+        // An error drops the connection, which may be in the middle of a message.
+        let connection = self.connection.take();
+        let batch = feed.peek(BATCH_BYTES)?;
+        let mut connection = match connection {
             Some(connection) => connection,
-            None => Box::new(net::connect_tls(&self.host, self.port, trust(self.authorities.as_deref())).await?),
+            None if batch.is_empty() => return Ok(Step::Idle),
+            None => self.connect().await?,
         };
-        connection.write_all(messages).await?;
-        connection.flush().await?;
+        let is_unstable = self.lost >= UNSTABLE_AFTER;
+        let sent = self.send(&mut connection, feed, &batch).await;
+        sent.inspect_err(|_| self.lost = self.lost.saturating_add(1))?;
+
+        let is_idle = batch.is_empty() && (is_stopping || connection.written_at.elapsed() >= self.timing.idle);
+        if is_unstable || is_idle || connection.opened_at.elapsed() >= self.timing.lifetime {
+            let last = connection.last_sequence;
+            let closed = connection.close(self.timing, self.config.confirm_by_close).await;
+            closed.inspect_err(|_| self.lost = self.lost.saturating_add(1))?;
+            self.lost = 0;
+            feed.confirm(last);
+            return Ok(Step::Busy);
+        }
+        while let Some((_, sequence)) = connection.unsettled.pop_front_if(|(at, _)| at.elapsed() >= self.timing.settle)
+        {
+            feed.assume_delivered(sequence);
+        }
         self.connection = Some(connection);
+        Ok(if feed.has_backlog() { Step::Busy } else { Step::Unconfirmed })
+    }
+
+    async fn send(&self, connection: &mut Connection, feed: &mut Feed, batch: &[Event]) -> anyhow::Result<()> {
+        connection.expect_silence(Duration::ZERO).await?;
+        let Some(last) = batch.last() else { return Ok(()) };
+        let mut frames = String::new();
+        for event in batch {
+            let header = header(event, &self.hostname);
+            // A server splits or drops an oversized message, or closes the connection each time it is resent.
+            let shortened = event.shortened(self.config.max_message_bytes.saturating_sub(header.len()));
+            if shortened.is_some() {
+                feed.report_shortened(event, "it exceeds max_message_bytes in [audit.syslog]");
+            }
+            let json = &shortened.as_ref().unwrap_or(event).json;
+            write!(frames, "{} {header}{json}", header.len() + json.len())?;
+        }
+        connection.write(frames.as_bytes(), last.sequence).await?;
+        feed.consume(last.sequence);
         Ok(())
+    }
+
+    async fn connect(&self) -> anyhow::Result<Connection> {
+        let ((host, port), tls, started) = (self.config.place()?, self.tls()?, Instant::now());
+        let stream = timeout(SEND_TIMEOUT, net::connect_tls(&host, port, tls)).await;
+        let stream = stream.context("the connection or its TLS handshake timed out")??;
+        let (now, grace) = (Instant::now(), started.elapsed().max(MIN_GRACE));
+        Ok(Connection { stream, grace, opened_at: now, written_at: now, last_sequence: 0, unsettled: VecDeque::new() })
+    }
+
+    /// Builds the TLS configuration. The files are read for each connection, so they can be renewed without a restart.
+    fn tls(&self) -> anyhow::Result<Arc<ClientConfig>> {
+        let authorities = Authorities::read(self.config.ca.as_deref())?;
+        let Some((certificate, key)) = self.config.certificate.as_ref().zip(self.config.key.as_ref()) else {
+            return Ok(authorities.trust().client_config(None)?);
+        };
+        files::must_be_private(key).context("key")?;
+        let chain = read_pem(certificate).context("certificate")?;
+        let private = PrivateKeyPem::new(files::read_text(key).context("key")?);
+        let tls = authorities.trust().client_config(Some((&chain, &private)));
+        tls.with_context(|| format!("certificate {} and key {}", certificate.display(), key.display()))
     }
 }
 
-/// A message with its length in front.
-fn message(event: &Event) -> String {
+/// Formats the part of a message that precedes the record.
+fn header(event: &Event, hostname: &str) -> String {
     let ms = i64::try_from(event.time.as_millis()).unwrap_or(i64::MAX);
     let time = jiff::Timestamp::from_millisecond(ms).map_or_else(|_| "-".to_owned(), |time| time.to_string());
-    let message = format!("<{PRIORITY}>1 {time} - conclave - audit - {}", event.json);
-    let mut framed = String::with_capacity(message.len() + 8);
-    // A text takes everything.
-    let _written = write!(framed, "{} {message}", message.len());
-    framed
+    format!("<{PRIORITY}>1 {time} {hostname} conclave - audit - ")
+}
+
+/// A connection with unconfirmed records.
+struct Connection {
+    stream: TlsStream<TcpStream>,
+    /// Time in which a rejection or a reset reaches us. It is at least the two round trips of the handshakes.
+    grace: Duration,
+    opened_at: Instant,
+    written_at: Instant,
+    last_sequence: u64,
+    /// Write time and last sequence number of each batch that still counts as lag.
+    unsettled: VecDeque<(Instant, u64)>,
+}
+
+impl Connection {
+    async fn write(&mut self, frames: &[u8], last_sequence: u64) -> anyhow::Result<()> {
+        let write = async {
+            self.stream.write_all(frames).await?;
+            self.stream.flush().await
+        };
+        if let Err(error) = timeout(SEND_TIMEOUT, write).await.context("the server has stopped reading")? {
+            // A TLS alert names the cause better than a broken pipe does.
+            self.expect_silence(Duration::ZERO).await?;
+            return Err(error).context("cannot write to the server");
+        }
+        (self.written_at, self.last_sequence) = (Instant::now(), last_sequence);
+        self.unsettled.push_back((self.written_at, last_sequence));
+        Ok(())
+    }
+
+    /// Fails if the server has closed the connection, or does so within `duration`. In TLS 1.3 this is also how a
+    /// client learns that its certificate was rejected.
+    async fn expect_silence(&mut self, duration: Duration) -> anyhow::Result<()> {
+        match timeout(duration, self.closed_by_server()).await {
+            Err(_still_open) => Ok(()),
+            Ok(Ok(())) => bail!(
+                "the server closed the connection; if this persists, check that it accepts the client certificate"
+            ),
+            Ok(Err(error)) => Err(error).context("the connection was lost"),
+        }
+    }
+
+    /// Waits for the end of the server's stream.
+    async fn closed_by_server(&mut self) -> io::Result<()> {
+        match self.stream.read(&mut [0]).await {
+            Ok(0) => Ok(()),
+            Ok(_) => Err(io::Error::other("the server sent a response, so it is not a syslog server")),
+            // Many servers close the socket without a close_notify.
+            Err(error) if error.kind() == ErrorKind::UnexpectedEof => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Closes the connection. Success confirms all of its records.
+    async fn close(mut self, timing: Timing, wait_for_server: bool) -> anyhow::Result<()> {
+        // A close that the server began on its own must not be mistaken for its reply to ours.
+        let quiet = if wait_for_server { self.grace } else { self.grace.max(timing.settle) };
+        self.expect_silence(quiet.saturating_sub(self.written_at.elapsed())).await?;
+        let closed = timeout(timing.close, async {
+            self.stream.shutdown().await?;
+            if wait_for_server {
+                self.closed_by_server().await?;
+                // If the server closed with our data unread or in flight, a reset follows.
+                sleep(self.grace).await;
+                self.stream.get_ref().0.take_error()?.map_or(Ok(()), Err)?;
+            }
+            Ok::<_, io::Error>(())
+        });
+        let closed = closed.await.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into()));
+        closed.context("the server did not confirm the records by closing the connection in order")
+    }
 }
 
 #[cfg(test)]
-mod tests {
-    use types::Timestamp;
-
-    use super::*;
-
-    #[test]
-    fn messages_have_their_lengths_in_bytes_before_them() {
-        let event = Event { time: Timestamp::from_millis(1_700_000_000_500), json: "{\"a\":\"ä\"}".to_owned() };
-        let expected = "<110>1 2023-11-14T22:13:20.5Z - conclave - audit - {\"a\":\"ä\"}";
-        assert_eq!(message(&event), format!("{} {expected}", expected.len()));
-    }
-}
+mod tests;
