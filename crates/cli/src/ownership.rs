@@ -48,7 +48,7 @@ pub fn refusal<'a>(paths: impl IntoIterator<Item = &'a Path>, access: Access) ->
     Some(told(&of_owner.collect::<Vec<_>>(), owner, own))
 }
 
-/// The command that gives a file of another user to this user; `None` if this user owns the file.
+/// Returns advice for a file of another user; `None` if this user owns the file.
 pub fn stranger(path: &Path) -> Option<String> {
     let (owner, own) = (fs::metadata(path).ok()?.uid(), own_id());
     (owner != own).then(|| told(&[path], owner, own))
@@ -68,9 +68,19 @@ fn told(paths: &[&Path], owner: u32, own: u32) -> String {
     if owner == own {
         return format!("the mode keeps its own user out: `chmod u+r {files}`");
     }
-    let (owner, own) = (user(owner), user(own));
+    let (owner_name, own_name) = (user(owner), user(own));
     let belong = if paths.len() == 1 { "it belongs" } else { "they belong" };
-    format!("{belong} to user {owner}, and this is {own}: `chown {own}: {files}`, as root")
+    let (rerun, chown) = (
+        format!("run the command as that user, with `runuser -u {owner_name} -- conclave ...`"),
+        format!("`chown {own_name}: {files}`, as root"),
+    );
+    // A node that loses its files to another user starts sealed, or not at all.
+    let advice = match (owner, own) {
+        (0, _) => chown,
+        (_, 0) => rerun,
+        _ => format!("{rerun}. Only if the node is meant to run as {own_name}: {chown}"),
+    };
+    format!("{belong} to user {owner_name}, and this is {own_name}: {advice}")
 }
 
 #[cfg(test)]
@@ -85,6 +95,12 @@ mod tests {
         assert!(said.ends_with(": /etc/conclave/tls/node.key '/etc/con clave/root.keyfile'`, as root"), "{said}");
         assert!(told(&paths, 7, 7).contains("`chmod u+r /etc/conclave/tls/node.key "));
         assert!(shut_out(Path::new("/root"), 0, 65_534).contains("put the files where"));
+    }
+
+    #[test]
+    fn root_is_not_advised_to_take_a_nodes_files() {
+        let said = told(&[Path::new("/etc/conclave/root.keyfile")], 65_534, 0);
+        assert!(said.contains(&format!("runuser -u {} --", user(65_534))) && !said.contains("chown"), "{said}");
     }
 
     #[test]
