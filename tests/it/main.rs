@@ -10,6 +10,7 @@ mod ansible;
 mod api;
 mod audit;
 mod audit_attribution;
+mod audit_restore;
 mod audit_retention;
 mod audit_sinks;
 mod audit_trail;

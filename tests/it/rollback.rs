@@ -172,7 +172,7 @@ pub(crate) fn server(cluster: &Cluster, id: u64, more: &[&str]) -> Program {
 }
 
 /// A node with a new id on the ports and in the directory of one that goes.
-fn issue_arguments(cluster: &Cluster, old: &Node, id: u64) -> Vec<String> {
+pub(crate) fn issue_arguments(cluster: &Cluster, old: &Node, id: u64) -> Vec<String> {
     let text = |path: PathBuf| path.to_str().unwrap().to_owned();
     let port = |address: &str| address.rsplit_once(':').unwrap().1.to_owned();
     let mut arguments: Vec<String> =

@@ -61,6 +61,8 @@ pub(crate) struct Archive {
     files: RwLock<BTreeMap<u32, Arc<ArchiveFile>>>,
     /// Highest number of a file, also of one that is damaged.
     newest: AtomicU32,
+    /// Names of the files that could not be opened.
+    unreadable: Vec<String>,
 }
 
 /// A file that cannot be read.
@@ -78,7 +80,7 @@ impl Archive {
         DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
         // What is left of a file that a crash cut off.
         let _none = fs::remove_file(dir.join(NEW_FILE));
-        let (mut files, mut newest) = (BTreeMap::new(), 0);
+        let (mut files, mut newest, mut unreadable) = (BTreeMap::new(), 0, Vec::new());
         for entry in fs::read_dir(dir)? {
             let name = entry?.file_name();
             let Some(number) = name.to_str().and_then(|name| name.strip_suffix(EXTENSION)?.parse().ok()) else {
@@ -87,13 +89,21 @@ impl Archive {
             newest = newest.max(number);
             match ArchiveFile::open(&dir.join(&name), number, barrier) {
                 Ok(file) => _ = files.insert(number, Arc::new(file)),
-                Err(error) => tracing::error!(
-                    error = &error as &dyn std::error::Error,
-                    "a part of the audit trail cannot be searched"
-                ),
+                Err(error) => {
+                    tracing::error!(
+                        error = &error as &dyn std::error::Error,
+                        "a part of the audit trail cannot be searched"
+                    );
+                    unreadable.push(name_of(number));
+                }
             }
         }
-        Ok(Self { dir: dir.to_owned(), files: RwLock::new(files), newest: AtomicU32::new(newest) })
+        Ok(Self { dir: dir.to_owned(), files: RwLock::new(files), newest: AtomicU32::new(newest), unreadable })
+    }
+
+    /// Returns the names of the files that were left out because they could not be opened.
+    pub(crate) fn unreadable(&self) -> &[String] {
+        &self.unreadable
     }
 
     fn files(&self) -> BTreeMap<u32, Arc<ArchiveFile>> {

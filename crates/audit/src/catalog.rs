@@ -138,6 +138,11 @@ impl Catalog {
         self.lock().heads.clone()
     }
 
+    /// Returns the time of the newest record.
+    pub(crate) fn latest(&self) -> Timestamp {
+        self.lock().by_time.last().map_or(Timestamp::ZERO, |(latest, _)| *latest)
+    }
+
     /// The next runs before a place in the order of time, newest first.
     pub(crate) fn before(&self, place: (Timestamp, Slot)) -> Vec<(Slot, Facts)> {
         let content = self.lock();

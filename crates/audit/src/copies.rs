@@ -102,11 +102,11 @@ impl RecentParcels {
 }
 
 /// Records of a node that follow each other.
-struct Collected {
-    facts: Facts,
-    before: Head,
-    after: Head,
-    frames: Vec<u8>,
+pub(crate) struct Collected {
+    pub(crate) facts: Facts,
+    pub(crate) before: Head,
+    pub(crate) after: Head,
+    pub(crate) frames: Vec<u8>,
 }
 
 impl Collected {
@@ -197,7 +197,7 @@ impl Source<'_> {
         }
         let collected = match self.newest(node, sequence) {
             Some(collected) => Some(collected),
-            None => self.read_after(reader, node, sequence)?,
+            None => read_after(reader, self.catalog, node, sequence)?,
         };
         let Some(Collected { facts, before, after, frames }) = collected else { return Ok(None) };
         let sealed = if is_packed {
@@ -220,18 +220,36 @@ impl Source<'_> {
         };
         if node == this { own.behind(sequence, collect).flatten() } else { None }
     }
+}
 
-    /// Reads the next records from the files.
-    fn read_after(&self, reader: &mut Reader<'_>, node: NodeId, sequence: u64) -> Result<Option<Collected>, ReadError> {
-        let Some(first) = reader.after(self.catalog, node, sequence)? else { return Ok(None) };
-        let (before, rest) = rest_of(&first, sequence);
-        let facts = Run::parse(node, before.sequence + 1, Run::bytes_of(before, rest))?.facts;
-        let mut collected = Collected::begin(facts, before, first.after(), rest);
-        // Damage behind these records shows when they are known.
-        while let Ok(Some(next)) = reader.after(self.catalog, node, collected.facts.last())
-            && collected.add(&next, next.after())
-        {}
-        Ok(Some(collected))
+/// Reads the consecutive records of a node after a sequence number, as many as fit into a parcel.
+pub(crate) fn read_after(
+    reader: &mut Reader<'_>,
+    catalog: &Catalog,
+    node: NodeId,
+    mut sequence: u64,
+) -> Result<Option<Collected>, ReadError> {
+    let mut collected: Option<Collected> = None;
+    loop {
+        let stored = match reader.after(catalog, node, sequence) {
+            Ok(Some(stored)) => stored,
+            Err(error) if collected.is_none() => return Err(error),
+            // The next call starts at the damaged records, and reports them.
+            Ok(None) | Err(_) => return Ok(collected),
+        };
+        // A block of the archive can exceed the size that a packed run may have.
+        let (before, rest) = rest_of(&stored, sequence);
+        for (run, after) in Run::cut(node, before, rest) {
+            match &mut collected {
+                None => collected = Some(Collected::begin(run.facts, run.before(), after, run.frame_bytes())),
+                Some(so_far) => {
+                    if !so_far.add(&run, after) {
+                        return Ok(collected);
+                    }
+                }
+            }
+        }
+        sequence = stored.facts.last();
     }
 }
 

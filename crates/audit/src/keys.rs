@@ -48,7 +48,7 @@ impl OwnTerms {
     pub(crate) fn node(dir: &Path) -> Result<NodeId, TermsError> {
         let path = dir.join(Self::FILE);
         let found = read(&path).map_err(|error| TermsError::Io(path.clone(), error))?;
-        found.map(|(node, _)| node).ok_or(TermsError::Foreign(path))
+        found.map(|(node, _)| node).ok_or_else(|| TermsError::Io(path, io::ErrorKind::NotFound.into()))
     }
 
     /// Opens the file, or makes it with a first term.

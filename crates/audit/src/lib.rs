@@ -20,20 +20,26 @@
 //! rescue    saves what is left of a damaged log
 //! copies    are what peers give each other
 //! verify    follows the chains
+//! backup    copies the trail to a backup destination, and restores it; gaps lists what a restore has lost
 //! ```
 
 mod archive;
+pub mod backup;
 mod beginnings;
+mod caller;
 mod catalog;
 mod cloudtrail;
 mod commit;
 mod copies;
 mod decode;
 mod encode;
+mod error_names;
 mod event_id;
 mod evictions;
 mod fate;
 mod find;
+mod former;
+mod gaps;
 mod index;
 mod keys;
 mod memory;
@@ -58,8 +64,12 @@ mod examples;
 #[cfg(test)]
 mod tests;
 
+pub use caller::caller_name;
 pub use cloudtrail::cloudtrail;
 pub use copies::{Contradiction, Parcel};
+pub use error_names::names_error;
+pub use former::FormerTrail;
+pub use gaps::{KNOWN_GAP, MissingRange};
 pub use memory::MemoryTrail;
 pub use node_trail::{NodeTrail, TrailFigures, TrailOptions};
 pub use record::{

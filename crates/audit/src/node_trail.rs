@@ -21,15 +21,18 @@ use key_service::Barrier;
 use prost::Message;
 use storage::log::LogStore;
 use tasks::{FairPool, PoolLimits};
+use tokio::sync::watch;
 use types::{AccountId, NodeId, Timestamp, TrailChain};
 
+use crate::backup::ExportSource;
 use crate::catalog::{Catalog, Index, Slot};
 use crate::commit::{Committer, REQUEST_TIME, reason};
 use crate::copies::{Contradiction, Parcel, RecentParcels, Source, opened};
 use crate::decode::record_of;
 use crate::event_id::event_id;
 use crate::find::Finding;
-use crate::keys::OwnTerms;
+use crate::former::FormerTrail;
+use crate::gaps::GAP_ACTION;
 use crate::record::{Kind, Record, Value};
 use crate::rescue::rescue;
 use crate::retained::is_damage;
@@ -40,7 +43,7 @@ use crate::search::{Located, Page, Place, Search};
 use crate::shares::Owner;
 use crate::store::{Archived, Fault, OpenError, ReadError, Reader, Store, set_aside, sync};
 use crate::trail::{Ticket, Trail, TrailFuture, Unavailable};
-use crate::verify::{Anchor, verify};
+use crate::verify::{Anchor, Expected, cutoff, verify};
 use crate::witness::{LEFT_OVER, Receipt, Witness};
 
 /// Steps by which the keeper's thread is less important than others.
@@ -55,8 +58,8 @@ const END_PAUSE: Duration = Duration::from_millis(10);
 const SEARCHES: PoolLimits = PoolLimits { capacity: 4, share_percent: 75, waiters: 1_024 };
 /// Time that a search gives to the records before it.
 const FLUSH_TIME: Duration = Duration::from_secs(1);
-/// A new chain begins at the number of seconds since the epoch, times this.
-const NUMBERS_PER_SECOND: u64 = 1 << 20;
+/// Time that a backup waits for the newest records of the other members.
+const COPY_ROUND_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Sizes of a trail, and what its own records need.
 #[derive(Clone, Debug)]
@@ -113,6 +116,8 @@ struct Inner {
     /// Records for peers, as they were packed lately.
     parcels: RecentParcels,
     witness: Witness,
+    /// The cluster's members, sent at the start of each round of copying. `None` before the first round.
+    members: watch::Sender<Option<BTreeSet<NodeId>>>,
     /// The next entry of the log at the last look of the keeper.
     seen: AtomicU64,
     is_closing: Mutex<bool>,
@@ -226,6 +231,11 @@ impl NodeTrail {
         self.inner.store_or_why().map_err(io::Error::other)?.terms.renew().map_err(io::Error::other)
     }
 
+    /// Returns the directory of the trail.
+    pub fn dir(&self) -> &Path {
+        &self.inner.dir
+    }
+
     /// The node.
     pub fn node(&self) -> NodeId {
         self.inner.node
@@ -253,6 +263,20 @@ impl NodeTrail {
     /// them.
     pub fn keeps_packed(&self) -> bool {
         self.inner.committer.has_beginnings()
+    }
+
+    /// Announces that a round of copying from these members starts, and that the previous round is over.
+    pub fn begin_copy_round(&self, members: BTreeSet<NodeId>) {
+        self.inner.members.send_replace(Some(members));
+    }
+
+    /// Opens the trail that a former node of this cluster has left in `dir`. It blocks.
+    ///
+    /// # Errors
+    /// The files cannot be opened or decrypted.
+    pub fn open_former(&self, dir: &Path) -> io::Result<FormerTrail> {
+        let TrailOptions { now, days, .. } = self.inner.options;
+        FormerTrail::open(dir, Arc::clone(&self.inner.cluster), cutoff(now(), days))
     }
 
     /// Takes the records of other nodes that a peer has given.
@@ -291,13 +315,18 @@ impl NodeTrail {
     /// # Errors
     /// The trail cannot be read.
     pub fn verify(&self, anchors: &[Anchor]) -> Result<Vec<TrailChain>, Unavailable> {
-        let store = self.inner.store_or_why()?;
-        let chains = verify(&store, &self.inner.catalog, self.inner.node, anchors, &mut |_| Ok(()));
-        chains.map_err(|error| unreadable(&error))
+        let (inner, store) = (&self.inner, self.inner.store_or_why()?);
+        let members = inner.members.borrow().clone();
+        // A member answers for the end of its own chain.
+        let may_lag = |anchor: &Anchor| members.as_ref().is_none_or(|members| members.contains(&anchor.node));
+        let cutoff = cutoff((inner.options.now)(), inner.options.days);
+        let expected = Expected { this: inner.node, anchors, cutoff, may_lag: &may_lag };
+        verify(&store, &inner.catalog, &expected, &mut |_| Ok(())).map_err(|error| unreadable(&error))
     }
 
     /// Does the same for a copy of a trail's directory, with the terms of its cluster, and returns also the node that
     /// the copy is of. The records go to `extract` in the clear, in the form that `deploy/audit-format.md` describes.
+    /// The retention period of `days` is counted back from the newest record in the copy.
     ///
     /// # Errors
     /// The reason why the files cannot be opened, and those of `extract`.
@@ -305,12 +334,15 @@ impl NodeTrail {
         dir: &Path,
         cluster: Arc<Barrier>,
         anchors: &[Anchor],
+        days: u32,
         extract: &mut dyn Write,
     ) -> io::Result<(NodeId, Vec<TrailChain>)> {
-        let node = OwnTerms::node(dir).map_err(OpenError::from)?;
         let catalog = Catalog::default();
-        let (store, _) = Store::open(dir, node, cluster, COPY_SEGMENT_BYTES, &catalog)?;
-        let chains = verify(&store, &catalog, node, anchors, &mut |run| {
+        let (node, store) = Store::open_existing(dir, cluster, &catalog)?;
+        let newest = catalog.latest();
+        let may_lag = |anchor: &Anchor| catalog.head(anchor.node).is_some() && anchor.time.plus(COPY_LAG) >= newest;
+        let expected = Expected { this: node, anchors, cutoff: cutoff(newest, days), may_lag: &may_lag };
+        let chains = verify(&store, &catalog, &expected, &mut |run| {
             extract.write_all(&run.facts.node.0.to_le_bytes())?;
             extract.write_all(&run.facts.first.to_le_bytes())?;
             extract.write_all(&(run.frame_bytes().len() as u64).to_le_bytes())?;
@@ -349,8 +381,8 @@ impl NodeTrail {
     }
 }
 
-/// Bytes of the segment that is made beside a copy which is verified.
-const COPY_SEGMENT_BYTES: u64 = 1 << 20;
+/// Time by which the records of other nodes may lag behind the newest record in a copy of a trail.
+const COPY_LAG: Duration = Duration::from_mins(1);
 
 impl Trail for NodeTrail {
     fn ready(&self) -> Result<(), Unavailable> {
@@ -409,6 +441,29 @@ impl Trail for NodeTrail {
             found.unwrap_or_else(|_| Err(Unavailable("the search was cut off".to_owned())))
         })
     }
+
+    fn export(&self) -> TrailFuture<'_, ExportSource> {
+        let inner = &self.inner;
+        Box::pin(async move {
+            let mut rounds = inner.members.subscribe();
+            let has_peers = rounds.borrow().as_ref().is_some_and(|members| members.len() > 1);
+            // The round in progress may have passed a member already.
+            let whole_round = async { rounds.changed().await.is_ok() && rounds.changed().await.is_ok() };
+            if has_peers && tokio::time::timeout(COPY_ROUND_TIMEOUT, whole_round).await != Ok(true) {
+                tracing::warn!("a member responds slowly, so its newest audit records are left to the next backup");
+            }
+            inner.committer.flush().durable().await?;
+            Ok(ExportSource {
+                store: Arc::downgrade(&inner.store_or_why()?),
+                catalog: Arc::clone(&inner.catalog),
+                heads: inner.catalog.heads(),
+                cluster_term: inner.cluster.active_term(),
+                days: inner.options.days,
+                capacity: inner.options.archive_bytes,
+                now: (inner.options.now)(),
+            })
+        })
+    }
 }
 
 impl Drop for NodeTrail {
@@ -442,6 +497,7 @@ impl Inner {
             passed: Mutex::default(),
             parcels: RecentParcels::default(),
             witness: Witness::default(),
+            members: watch::Sender::new(None),
             seen: AtomicU64::new(0),
             is_closing: Mutex::default(),
             closing: Condvar::new(),
@@ -660,14 +716,12 @@ impl Inner {
 
     /// Head of a chain whose numbers are higher than any before.
     fn new_chain(&self) -> Head {
-        let seconds = (self.options.now)().as_millis() / 1_000;
-        let known = self.catalog.head(self.node).map_or(0, |head| head.sequence + NUMBERS_PER_SECOND);
-        Head::before_first(seconds.saturating_mul(NUMBERS_PER_SECOND).max(known))
+        Head::new_chain((self.options.now)(), self.catalog.head(self.node))
     }
 
     /// The record that so many others are missing: they were refused because nothing could be recorded, or are damaged.
     fn gap(&self, missing: u64) -> Record {
-        Record { count: missing.max(1), ..self.event("conclave:AuditGap") }
+        Record { count: missing.max(1), ..self.event(GAP_ACTION) }
     }
 
     fn each_after(
@@ -779,8 +833,11 @@ impl Inner {
             match run {
                 Ok(Some(run)) => finding.look(&run),
                 Ok(None) => {}
-                // A search goes on without what cannot be read: `audit verify` names it.
-                Err(error) => tracing::error!(error = error_line(&error), "a part of the audit trail is left out"),
+                // Damaged records are lost, and `audit verify` names them. Any other error may be temporary.
+                Err(error) if error.is_damage() => {
+                    tracing::error!(error = error_line(&error), "a part of the audit trail is left out");
+                }
+                Err(error) => return Err(unreadable(&error)),
             }
         }
     }

@@ -77,6 +77,11 @@ impl Packed {
         if run.facts == self.facts { Ok(run) } else { Err(Damaged::Malformed) }
     }
 
+    /// Returns the bytes that [`Self::read`] accepts.
+    pub(crate) fn into_bytes(self) -> Vec<u8> {
+        self.bytes
+    }
+
     /// Seals the run for its place.
     pub(crate) fn seal(&self, barrier: &Barrier) -> Bytes {
         barrier.seal(SealedKind::AuditRun, &place(self.facts.node, self.facts.first), &self.bytes).into()

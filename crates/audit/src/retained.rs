@@ -40,6 +40,8 @@ pub(crate) struct Retained {
     files: BTreeMap<u64, RetainedFile>,
     /// Highest number of a file, including damaged ones.
     newest: u64,
+    /// Names of the files whose header is damaged.
+    pub(crate) damaged: Vec<String>,
 }
 
 /// The header of a retained file.
@@ -103,12 +105,20 @@ impl Records {
     pub(crate) const fn bytes(&self) -> usize {
         self.0.len()
     }
+
+    pub(crate) fn compress(&self) -> io::Result<Vec<u8>> {
+        zstd::bulk::compress(&self.0, LEVEL)
+    }
+
+    pub(crate) fn decompress(packed: &[u8]) -> io::Result<Self> {
+        zstd::bulk::decompress(packed, PART_BYTES_LIMIT).map(Self).map_err(damaged)
+    }
 }
 
 impl Retained {
     /// Reads the headers in `dir`, which need not exist. Damaged files are logged and left alone.
     pub(crate) fn open(dir: &Path, barrier: &Barrier) -> io::Result<Self> {
-        let mut retained = Self { dir: dir.to_owned(), files: BTreeMap::new(), newest: 0 };
+        let mut retained = Self { dir: dir.to_owned(), files: BTreeMap::new(), newest: 0, damaged: Vec::new() };
         let entries = match fs::read_dir(dir) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(retained),
             entries => entries?,
@@ -122,7 +132,10 @@ impl Retained {
             let mut file = File::open(dir.join(&name))?;
             match read_header(&mut file, barrier, number) {
                 Ok(header) => _ = retained.files.insert(number, header.into_file(number, file.metadata()?.len())),
-                Err(error) if is_damage(&error) => tracing::error!(%error, number, "a retained audit file is damaged"),
+                Err(error) if is_damage(&error) => {
+                    tracing::error!(%error, number, "a retained audit file is damaged");
+                    retained.damaged.push(name_of(number));
+                }
                 Err(error) => return Err(error),
             }
         }
@@ -143,7 +156,7 @@ impl Retained {
         let mut sealed = Vec::new();
         file.take(PART_BYTES_LIMIT as u64).read_to_end(&mut sealed)?;
         let packed = barrier.open(SealedKind::AuditBlock, &binding(number), &sealed).map_err(damaged)?;
-        zstd::bulk::decompress(&packed, PART_BYTES_LIMIT).map(Records).map_err(damaged)
+        Records::decompress(&packed)
     }
 
     /// Writes a new file durably, and returns its number.
@@ -162,7 +175,7 @@ impl Retained {
         let number = self.newest;
         let sealed = barrier.seal(SealedKind::AuditTable, &binding(number), &header.encode_to_vec());
         let length = u32::try_from(sealed.len()).map_err(io::Error::other)?.to_le_bytes();
-        let body = barrier.seal(SealedKind::AuditBlock, &binding(number), &zstd::bulk::compress(&records.0, LEVEL)?);
+        let body = barrier.seal(SealedKind::AuditBlock, &binding(number), &records.compress()?);
         let content = [MAGIC.as_slice(), length.as_slice(), sealed.as_slice(), body.as_slice()].concat();
         if !self.dir.is_dir() {
             DirBuilder::new().mode(0o700).create(&self.dir)?;

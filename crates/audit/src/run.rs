@@ -24,6 +24,8 @@ const LENGTH_BYTES: usize = 4;
 pub(crate) const HASH_BYTES: usize = 32;
 /// Tag of the first field of a record, its time.
 const TIME_TAG: u8 = 0x08;
+/// A new chain begins at the number of seconds since the epoch, times this.
+const NUMBERS_PER_SECOND: u64 = 1 << 20;
 
 /// End of a node's chain: the number of its last record, and the hash over all of it.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -44,6 +46,12 @@ impl Head {
     /// The head of a chain whose first record has the next number.
     pub(crate) const fn before_first(sequence: u64) -> Self {
         Self { sequence, hash: [0; HASH_BYTES] }
+    }
+
+    /// Returns the head of a new chain, whose numbers are higher than any that were used before `now` or after `known`.
+    pub(crate) fn new_chain(now: Timestamp, known: Option<Self>) -> Self {
+        let known = known.map_or(0, |head| head.sequence + NUMBERS_PER_SECOND);
+        Self::before_first((now.as_millis() / 1_000).saturating_mul(NUMBERS_PER_SECOND).max(known))
     }
 
     /// Tells whether the next record is the first one of a chain.

@@ -2,6 +2,7 @@
 
 use types::{AccountId, Timestamp};
 
+use crate::error_names::{common_text, names_error};
 use crate::record::Record;
 
 /// Attributes that records are found by: those of CloudTrail's LookupEvents, and the error.
@@ -23,7 +24,7 @@ pub enum Attribute {
     EventSource(String),
     /// ID of the access key that signed the request, or that the console session was derived from.
     AccessKeyId(String),
-    /// Code of the error that the request ended with; `None` for any error.
+    /// Any name of the error that the request ended with, as a client or a record shows it; `None` for any error.
     ErrorCode(Option<String>),
 }
 
@@ -114,7 +115,8 @@ impl Attribute {
                 [&record.actor.access_key, &record.actor.source_access_key].into_iter().flatten().any(|key| key == id)
             }
             Self::ErrorCode(code) => {
-                record.failure.as_ref().is_some_and(|failure| code.as_ref().is_none_or(|code| failure.code == *code))
+                let is_named = |recorded| code.as_ref().is_none_or(|name| names_error(name, recorded, &record.action));
+                record.failure.as_ref().is_some_and(|failure| is_named(&failure.code))
             }
         }
     }
@@ -129,7 +131,7 @@ impl Attribute {
             | Self::AccessKeyId(text) => Some(text),
             Self::EventSource(source) if source == "monitoring.amazonaws.com" => Some("cloudwatch"),
             Self::EventSource(source) => source.strip_suffix(".amazonaws.com"),
-            Self::ErrorCode(code) => code.as_deref(),
+            Self::ErrorCode(name) => common_text(name.as_deref()?),
             Self::EventId(_) | Self::ReadOnly(_) => None,
         }
     }

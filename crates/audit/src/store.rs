@@ -31,7 +31,7 @@ use crate::run::{Damaged, Facts, Run};
 
 pub(crate) const LOG: &str = "log";
 pub(crate) const ARCHIVE: &str = "archive";
-const RETAINED: &str = "retained";
+pub(crate) const RETAINED: &str = "retained";
 /// Extension of a segment of the log.
 const SEGMENT: &str = "log";
 /// Entries that are read at once.
@@ -40,6 +40,8 @@ const ENTRIES_AT_ONCE: Index = 64;
 const TRIES: usize = 100;
 /// Bytes of records that are kept in memory for searches and peers.
 const CACHE_BYTES: usize = 4 << 20;
+/// Size of the log segment that is added to a trail which is only read.
+const IDLE_SEGMENT_BYTES: u64 = 1 << 20;
 
 /// The files of a trail.
 #[derive(Debug)]
@@ -180,6 +182,16 @@ impl Store {
         Ok((store, next))
     }
 
+    /// Opens the trail of a node that is not running, and returns that node.
+    pub(crate) fn open_existing(
+        dir: &Path,
+        cluster: Arc<Barrier>,
+        catalog: &Catalog,
+    ) -> Result<(NodeId, Self), OpenError> {
+        let node = OwnTerms::node(dir)?;
+        Ok((node, Self::open(dir, node, cluster, IDLE_SEGMENT_BYTES, catalog)?.0))
+    }
+
     /// Returns the retained files. No eviction runs while the guard is held.
     pub(crate) fn retained(&self) -> RwLockReadGuard<'_, Retained> {
         self.retained.read().unwrap_or_else(PoisonError::into_inner)
@@ -312,8 +324,13 @@ impl Store {
 
 /// Waits until all that a log was told is on the disk.
 pub(crate) fn sync(log: &SegmentLog) -> io::Result<()> {
+    append_durably(log, Vec::new())
+}
+
+/// Appends entries, and waits until they are on the disk.
+pub(crate) fn append_durably(log: &SegmentLog, entries: Vec<LogEntry>) -> io::Result<()> {
     let (done, synced) = mpsc::channel();
-    log.append(Vec::new(), Box::new(move |result| _ = done.send(result)));
+    log.append(entries, Box::new(move |result| _ = done.send(result)));
     synced.recv().map_err(io::Error::other)?
 }
 

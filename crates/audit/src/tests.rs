@@ -1,5 +1,6 @@
 //! The trail on disk: what it promises across reopening, damage and lost disks.
 
+mod backup;
 mod retention;
 mod witness;
 
@@ -701,7 +702,7 @@ async fn a_trail_that_was_changed_contradicts_its_anchors_and_its_copies() {
     add(&trail, (0..10).map(read)).await;
     drop(trail);
     let (node, chains) =
-        NodeTrail::verify_copy(&older.audit(), Arc::clone(&home.cluster), &anchors, &mut std::io::sink()).unwrap();
+        NodeTrail::verify_copy(&older.audit(), Arc::clone(&home.cluster), &anchors, 90, &mut std::io::sink()).unwrap();
     assert_eq!(node, older.node);
     let fault = chains[0].fault.as_ref().unwrap();
     assert_eq!((fault.sequence, fault.what.as_str()), (first + 10, "records are missing at the end"));

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use types::NodeId;
 
+use crate::backup::ExportSource;
 use crate::commit::Committer;
 use crate::fate::{Fate, Promise};
 use crate::record::Record;
@@ -89,6 +90,14 @@ pub trait Trail: Send + Sync {
     /// # Errors
     /// The trail cannot be read.
     fn find<'a>(&'a self, search: &'a Search) -> TrailFuture<'a, Page>;
+
+    /// Returns the trail for a backup, once it has the records that all reachable members have written so far.
+    ///
+    /// # Errors
+    /// The trail cannot be read, or is not stored in files.
+    fn export(&self) -> TrailFuture<'_, ExportSource> {
+        Box::pin(async { Err(Unavailable("its audit trail is not stored in files".to_owned())) })
+    }
 }
 
 /// Proof that a record will be durable. A caller that need not wait for that drops it.

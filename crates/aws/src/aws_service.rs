@@ -246,3 +246,28 @@ const fn query_error_name(code: ErrorCode) -> &'static str {
         _ => code.aws_name(),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn audit_lookup_accepts_every_error_name_that_a_client_sees() {
+        let services = [
+            (AwsService::SecretsManager, "secretsmanager:X"),
+            (AwsService::Kms, "kms:X"),
+            (AwsService::Iam, "iam:X"),
+            (AwsService::Sts, "sts:X"),
+            (AwsService::CloudTrail, "cloudtrail:X"),
+            (AwsService::CloudWatch, "cloudwatch:X"),
+            (AwsService::Sns, "sns:X"),
+            (AwsService::Logs, "logs:X"),
+        ];
+        for code in ErrorCode::ALL.iter().copied() {
+            let names = services.map(|(service, action)| (service.error_name(code), action));
+            for (name, action) in names.into_iter().chain([(cloudwatch_shape(code), "cloudwatch:X")]) {
+                assert!(audit::names_error(name, code.aws_name(), action), "{name} of {action}");
+            }
+        }
+    }
+}

@@ -5,6 +5,7 @@
 //! appears when its last request is answered; until then there is nothing under its name.
 
 mod answer;
+mod files;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
 #[cfg(test)]

@@ -12,6 +12,7 @@
 //!
 //! Not here: the times of backups and the permission to make them (`service`).
 
+mod audit_files;
 mod bucket;
 mod directory;
 mod error;

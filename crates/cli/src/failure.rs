@@ -4,7 +4,7 @@
 //! |---|---|
 //! | 1 | refused or failed |
 //! | 2 | the command line or the configuration is wrong; nothing was tried |
-//! | 3 | `secret diff --exit-code` has found a difference |
+//! | 3 | `secret diff --exit-code` has found a difference, or `audit verify` only known gaps |
 //! | 4 | the secret, key or other thing does not exist |
 //! | 5 | the node is sealed |
 

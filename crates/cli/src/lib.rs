@@ -34,8 +34,9 @@ pub use crate::version::VERSION;
 use crate::arguments::Command;
 use crate::output::Output;
 
-/// Opens the barrier terms of the node with a configuration, by what needs no operator.
-pub type OpenBarrier = fn(&Path) -> anyhow::Result<Barrier>;
+/// Opens the barrier terms of the node with a configuration, by what needs no operator. Also returns the days for which
+/// that node keeps audit records.
+pub type OpenBarrier = fn(&Path) -> anyhow::Result<(Barrier, u32)>;
 
 /// The parts of the program that stand in the binary.
 #[derive(Clone, Copy, Debug)]

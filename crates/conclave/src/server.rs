@@ -36,7 +36,7 @@ mod shutdown;
 mod sinks;
 mod term_count;
 mod tls;
-mod trail;
+pub(crate) mod trail;
 mod transfers;
 mod unjoined;
 

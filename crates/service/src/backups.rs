@@ -4,11 +4,13 @@
 //! ```text
 //! CreateBackup      a stream of pieces, for whoever may take everything away, encrypted
 //! engine            the leader's loop: make one, read it back, let old ones go, note it in the state
+//!  |- audit         the incremental copy of the audit trail
 //!  |- times         the moments at which backups are wanted
 //!  `- place         the directory or the bucket, with the credentials of a secret
 //! recover           one secret of a backup, as a new version
 //! ```
 
+mod audit;
 mod engine;
 mod increments;
 mod place;

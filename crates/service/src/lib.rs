@@ -81,6 +81,7 @@ mod work;
 
 pub use self::monitoring::{MailServer, MailTls, Monitoring, MonitoringSettings, NotifySettings};
 pub use ::monitoring::{Prices, TrialKind};
+pub use audit::caller_name;
 pub use authorities::{AuthorityStatus, EndingClient, ListCertificatesOutput, NodeCertificate};
 pub use authorize::{Action, Decision, Effect};
 pub use backups::{

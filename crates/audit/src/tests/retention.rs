@@ -159,7 +159,30 @@ async fn damaged_eviction_list_fails_verification() {
     let home = home();
     flood(&home.open(), read, by_tenant).await;
     fs::write(home.audit().join("evictions"), b"conclev1 damaged").unwrap();
-    assert!(only_chain(&home.open(), &[]).fault.is_some());
+    let faults = home.open().verify(&[]).unwrap().into_iter().filter_map(|chain| chain.fault);
+    assert_eq!(faults.filter(|fault| fault.what.contains("list of evicted records is damaged")).count(), 1);
+}
+
+#[tokio::test]
+async fn retained_records_and_evictions_outlive_their_barrier_term() {
+    let home = home();
+    let trail = home.open();
+    let kept = flood(&trail, read, by_tenant).await;
+    let evicted = trail.figures().evicted;
+    home.cluster.adopt(&home.cluster.with_new_term());
+    home.cluster.retire_before(trail.renew_terms().unwrap());
+    drop(trail);
+    let trail = home.open();
+    assert_eq!((found(&trail, &of_victim()).await, trail.figures().evicted), (kept, evicted));
+}
+
+#[tokio::test]
+async fn retained_records_are_restored() {
+    let home = home();
+    let trail = home.open();
+    let kept = flood(&trail, read, by_tenant).await;
+    let restored = backup::restore(&home, &backup::back_up(&home, &trail).await, &[]);
+    assert_eq!(found(&restored.open(), &of_victim()).await, kept);
 }
 
 #[tokio::test]

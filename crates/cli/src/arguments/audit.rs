@@ -33,10 +33,10 @@ pub(crate) enum AuditCommand {
 /// The events that are asked for: those that fit all options.
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct EventArgs {
-    /// The operation, such as `GetSecretValue`.
+    /// The operation, such as `GetSecretValue` or `secretsmanager:GetSecretValue`.
     #[arg(long, value_name = "NAME")]
     pub(crate) event: Option<String>,
-    /// The caller: the name of a user or of a role's session, or `root`.
+    /// The caller: a user or session name, `root`, an ARN, or a name from the WHO column.
     #[arg(long, value_name = "NAME")]
     pub(crate) user: Option<String>,
     /// The object, such as a secret: its name or ARN.
@@ -48,7 +48,7 @@ pub(crate) struct EventArgs {
     /// The service, such as `kms`.
     #[arg(long, value_name = "NAME")]
     pub(crate) service: Option<String>,
-    /// The error that a request ended with, such as `AccessDenied`; `*` for any.
+    /// The error code as a client or a record shows it, such as `AccessDeniedException`; `*` for any.
     #[arg(long, value_name = "CODE")]
     pub(crate) error: Option<String>,
     /// Greatest age of the events: 30m, 12h or 7d [default: 90d, and for `tail` only new ones].

@@ -39,6 +39,10 @@ pub struct RestoreArgs {
     /// Opens everything, tells what would come back and what would not, and writes nothing.
     #[arg(long)]
     pub check: bool,
+    /// Continue without files that cannot be read or decrypted. If one of them is a newer backup, its changes are lost
+    /// and the credentials that it revokes work again.
+    #[arg(long)]
+    pub skip_unreadable: bool,
     /// A host name or IP address by which clients reach the node; the first one is advertised.
     #[arg(long = "host", value_name = "H", required_unless_present_any = ["check", "rehearse"])]
     pub hosts: Vec<String>,

@@ -8,7 +8,7 @@ use super::Connection;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum TrailCommand {
-    /// Proves that no record of the audit trail was changed or removed, and names the first one that was.
+    /// Verify that no audit record was changed or removed. Exits 1 on a fault, and 3 if there are only known gaps.
     Verify(Box<VerifyArgs>),
     /// Prints what the cluster remembers of the trail: signed lines, to be kept elsewhere.
     Anchors {
@@ -31,6 +31,9 @@ pub(crate) struct VerifyArgs {
     /// A new file for the records in the clear, in the form of `deploy/audit-format.md`.
     #[arg(long, value_name = "FILE", requires = "offline")]
     pub(crate) extract: Option<PathBuf>,
+    /// Exit 0 if the only missing records are those that a restore has recorded as lost.
+    #[arg(long)]
+    pub(crate) allow_known_gaps: bool,
     #[command(flatten)]
     pub(crate) connection: Connection,
 }

@@ -7,7 +7,7 @@ use client::audit::Event;
 use client::{Client, ListSecrets};
 use serde_json::json;
 
-use super::audit::{covers, each, members, who};
+use super::audit::{covers, each, members};
 use super::secret::{date, date_of_second};
 use crate::arguments::EventArgs;
 use crate::output::{Output, Table};
@@ -104,7 +104,7 @@ fn count(readers: &mut BTreeMap<String, Reader>, event: &Event) {
     if members["errorCode"].as_str().is_some_and(|code| code != "OutcomeUnknown") {
         return;
     }
-    let (name, details) = (who(&members), &members["additionalEventData"]);
+    let (name, details) = (audit::caller_name(&members), &members["additionalEventData"]);
     let identity = &members["userIdentity"];
     let principal = identity["arn"].as_str().or(identity["principalId"].as_str()).unwrap_or(&name).to_owned();
     let time = members["eventTime"].as_str().unwrap_or_default();

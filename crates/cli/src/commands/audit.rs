@@ -1,15 +1,18 @@
 //! `conclave audit`, and questions about the use of secrets that the audit trail answers.
 
+mod filter;
+
 use std::collections::BTreeSet;
 use std::io::{self, Write};
 use std::time::{Duration, SystemTime};
 
 use client::Client;
-use client::audit::{Event, LookupAttribute, SearchEventsRequest};
+use client::audit::{Event, SearchEventsRequest};
 use proto::{from_wire_time, to_wire_time};
 use serde_json::{Value, json};
 use types::Timestamp;
 
+use self::filter::Filter;
 use super::{block_on, connect, trail};
 use crate::OpenBarrier;
 use crate::arguments::{AuditCommand, EventArgs};
@@ -33,9 +36,10 @@ pub(crate) fn run(command: AuditCommand, output: Output, open: OpenBarrier) -> a
     block_on(async move {
         match command {
             AuditCommand::Lookup { events, max_items, connection } => {
-                let mut found = Vec::new();
-                let request = request(&events, SystemTime::now());
-                let truncated = each_of(&connect(&connection)?, request, max_items, |event| found.push(event)).await?;
+                let (found, truncated) = Box::pin(lookup(&connect(&connection)?, &events, max_items)).await?;
+                if found.is_empty() && !truncated && output != Output::Json {
+                    warn("no event matches. Names are case-sensitive, and only --all-accounts shows other accounts");
+                }
                 if truncated {
                     warn(&format!("stopped after the newest {max_items} events. Raise --max-items to see older ones"));
                 }
@@ -57,20 +61,41 @@ pub(crate) fn run(command: AuditCommand, output: Output, open: OpenBarrier) -> a
     })
 }
 
+/// Returns the newest matching events, and whether there may be more.
+async fn lookup(client: &Client, asked: &EventArgs, most: usize) -> anyhow::Result<(Vec<Event>, bool)> {
+    let (mut found, now) = (Vec::new(), SystemTime::now());
+    let mut truncated = each_of(client, &Filter::new(asked, now), most, |event| found.push(event)).await?;
+    // Requests and denials may name a secret by its ARN without the random suffix.
+    let partial = asked.resource.as_deref().and_then(|arn| Some((arn, arn.split_once(":secret:")?.1)));
+    if let Some((arn, name)) = partial.filter(|_| found.is_empty()) {
+        let by_name = Filter::new(&EventArgs { resource: Some(name.to_owned()), ..asked.clone() }, now);
+        truncated = each_of(client, &by_name, most, |event| found.push(event)).await?;
+        found.retain(|event| event.cloud_trail_event.contains(arn));
+    }
+    Ok((found, truncated))
+}
+
 /// Visits all matching events, newest first. Holds no more than a page of them.
 pub(super) async fn each(client: &Client, asked: &EventArgs, take: impl FnMut(Event)) -> anyhow::Result<()> {
-    each_of(client, request(asked, SystemTime::now()), usize::MAX, take).await.map(drop)
+    each_of(client, &Filter::new(asked, SystemTime::now()), usize::MAX, take).await.map(drop)
 }
 
 /// Warns if the trail cannot cover the whole period of a report. Returns true if it can.
 pub(super) async fn covers(client: &Client, since: Duration) -> anyhow::Result<bool> {
-    let evictions = EventArgs { event: Some("AuditEviction".to_owned()), since: Some(since), ..EventArgs::default() };
-    let mut has_evicted = false;
-    each_of(client, request(&evictions, SystemTime::now()), 1, |_| has_evicted = true).await?;
-    if has_evicted {
-        warn("the audit trail was full and has evicted records of this account, so this result may be incomplete");
+    let mut is_complete = !warn_if_too_old(Some(since));
+    for (event, cause) in [
+        ("AuditEviction", "the audit trail was full and has evicted records of this account"),
+        ("AuditGap", "a restore has left a gap in the audit trail"),
+    ] {
+        let asked = EventArgs { event: Some(event.to_owned()), since: Some(since), ..EventArgs::default() };
+        let mut has_happened = false;
+        each_of(client, &Filter::new(&asked, SystemTime::now()), 1, |_| has_happened = true).await?;
+        if has_happened {
+            warn(&format!("{cause}, so this result may be incomplete"));
+            is_complete = false;
+        }
     }
-    Ok(!warn_if_too_old(Some(since)) && !has_evicted)
+    Ok(is_complete)
 }
 
 /// Returns true if it has warned.
@@ -83,48 +108,23 @@ fn warn_if_too_old(since: Option<Duration>) -> bool {
 }
 
 /// Visits up to `most` events. Returns true if it stopped before the end of the search.
-async fn each_of(
-    client: &Client,
-    mut request: SearchEventsRequest,
-    most: usize,
-    mut take: impl FnMut(Event),
-) -> anyhow::Result<bool> {
-    let mut left = most;
+async fn each_of(client: &Client, filter: &Filter, most: usize, mut take: impl FnMut(Event)) -> anyhow::Result<bool> {
+    let (mut request, mut left) = (filter.request.clone(), most);
     while left > 0 {
-        request.max_results = Some(i32::try_from(left).unwrap_or(PAGE).min(PAGE));
+        let wanted = if filter.is_exact() { i32::try_from(left).unwrap_or(PAGE) } else { PAGE };
+        request.max_results = Some(wanted.min(PAGE));
         let page = client.audit().search_events(request.clone()).await?;
-        left = left.saturating_sub(page.events.len());
-        page.events.into_iter().for_each(&mut take);
+        for event in page.events.into_iter().filter(|event| filter.matches(event)) {
+            let Some(fewer) = left.checked_sub(1) else { return Ok(true) };
+            left = fewer;
+            take(event);
+        }
         request.next_token = page.next_token;
         if request.next_token.is_none() {
             return Ok(false);
         }
     }
     Ok(true)
-}
-
-fn request(asked: &EventArgs, now: SystemTime) -> SearchEventsRequest {
-    let source = asked.service.as_ref().map(|service| match service.as_str() {
-        "conclave" => "conclave.internal".to_owned(),
-        service => format!("{}.amazonaws.com", service.trim_end_matches(".amazonaws.com")),
-    });
-    let attributes = [
-        ("EventName", &asked.event),
-        ("Username", &asked.user),
-        ("ResourceName", &asked.resource),
-        ("AccessKeyId", &asked.access_key),
-        ("EventSource", &source),
-    ];
-    let attribute = |(key, value): (&str, &Option<String>)| {
-        Some(LookupAttribute { attribute_key: key.to_owned(), attribute_value: value.clone()? })
-    };
-    SearchEventsRequest {
-        lookup_attributes: attributes.into_iter().filter_map(attribute).collect(),
-        start_time: asked.since.and_then(|age| now.checked_sub(age)).map(|from| to_wire_time(moment(from))),
-        error_code: asked.error.clone(),
-        all_accounts: asked.all_accounts,
-        ..SearchEventsRequest::default()
-    }
 }
 
 fn moment(at: SystemTime) -> Timestamp {
@@ -137,7 +137,7 @@ fn moment(at: SystemTime) -> Timestamp {
 ///
 /// Times are those of the events. The clock of this machine may be ahead, and no event would be new by it.
 async fn tail(client: &Client, asked: EventArgs, output: Output) -> anyhow::Result<()> {
-    let mut request = request(&asked, SystemTime::now());
+    let mut filter = Filter::new(&asked, SystemTime::now());
     warn_if_too_old(asked.since);
     let mut printed = BTreeSet::new();
     let since = asked.since.unwrap_or_default();
@@ -146,9 +146,9 @@ async fn tail(client: &Client, asked: EventArgs, output: Output) -> anyhow::Resu
     let mut is_new = asked.since.is_some();
     loop {
         let newest = newest(client, asked.all_accounts).await?;
-        request.start_time = from.map(to_wire_time);
+        filter.request.start_time = from.map(to_wire_time);
         let (mut found, mut seen) = (Vec::new(), BTreeSet::new());
-        each_of(client, request.clone(), usize::MAX, |event| found.push(event)).await?;
+        each_of(client, &filter, usize::MAX, |event| found.push(event)).await?;
         let mut out = stdio::stdout();
         for event in found.iter().rev() {
             seen.insert(event.event_id.clone());
@@ -188,27 +188,6 @@ pub(super) fn members(event: &Event) -> Value {
     serde_json::from_str(&event.cloud_trail_event).unwrap_or_default()
 }
 
-/// Returns a short name of the caller that no other kind of caller can choose: only root and users have names without
-/// a slash.
-pub(super) fn who(members: &Value) -> String {
-    let identity = &members["userIdentity"];
-    let text = |field: &str| identity[field].as_str().unwrap_or("-");
-    match identity["type"].as_str() {
-        Some("Root") => "root".to_owned(),
-        Some("IAMUser") if text("userName").eq_ignore_ascii_case("root") => format!("user/{}", text("userName")),
-        Some("IAMUser") => text("userName").to_owned(),
-        Some("AssumedRole") => format!("role/{}", text("arn").split_once('/').map_or("-", |(_, session)| session)),
-        Some("WebIdentityUser") => format!("web-identity/{}", text("principalId")),
-        Some("AWSAccount") => format!("account/{}/{}", text("accountId"), text("principalId")),
-        None => format!("service/{}", text("invokedBy")),
-        Some(_) => {
-            let claims =
-                [&identity["accessKeyId"], &members["additionalEventData"]["certificate"], &members["sourceIPAddress"]];
-            format!("unauthenticated/{}", claims.into_iter().find_map(Value::as_str).unwrap_or("-"))
-        }
-    }
-}
-
 /// Time, caller, event, object and error. Names are unique only within an account.
 fn cells(event: &Event, with_account: bool) -> [String; 5] {
     let members = members(event);
@@ -217,34 +196,11 @@ fn cells(event: &Event, with_account: bool) -> [String; 5] {
     let object = members["requestParameters"]["secretId"].as_str().unwrap_or(object);
     let error = members["errorCode"].as_str().unwrap_or("-").to_owned();
     let account = members["userIdentity"]["accountId"].as_str().filter(|_| with_account);
-    let caller = account.map_or_else(|| who(&members), |account| format!("{account}:{}", who(&members)));
+    let name = audit::caller_name(&members);
+    let caller = account.map_or_else(|| name.clone(), |account| format!("{account}:{name}"));
     [time, caller, event.event_name.clone(), object.to_owned(), error]
 }
 
 fn write_line(out: &mut dyn Write, event: &Event, with_account: bool) -> io::Result<()> {
     stdio::write_fields(out, &cells(event, with_account))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_root_is_shown_as_root() {
-        for (identity, expected) in [
-            (json!({"type": "Root"}), "root"),
-            (json!({"type": "IAMUser", "userName": "anna"}), "anna"),
-            (json!({"type": "IAMUser", "userName": "root"}), "user/root"),
-            (json!({"type": "AssumedRole", "arn": "arn:aws:sts::1:assumed-role/ci/root"}), "role/ci/root"),
-            (
-                json!({"type": "WebIdentityUser", "userName": "root", "principalId": "i:a:root"}),
-                "web-identity/i:a:root",
-            ),
-            (json!({"type": "AWSAccount", "accountId": "2", "principalId": "2"}), "account/2/2"),
-            (json!({"type": "Unknown", "accessKeyId": "root"}), "unauthenticated/root"),
-            (json!({"invokedBy": "conclave.internal"}), "service/conclave.internal"),
-        ] {
-            assert_eq!(who(&json!({ "userIdentity": identity })), expected);
-        }
-    }
 }

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::Context;
-use audit::{Anchor, Head};
+use audit::{Anchor, Head, KNOWN_GAP};
 use client::{NodeTrail, TrailChain, TrailFault};
 use key_service::Barrier;
 use serde_json::{Value, json};
@@ -16,7 +16,9 @@ use types::{ClusterId, NodeId, Timestamp};
 use super::connect;
 use crate::OpenBarrier;
 use crate::arguments::{TrailCommand, VerifyArgs};
-use crate::output::Output;
+use crate::failure::Different;
+use crate::files::read_text;
+use crate::output::{Output, warn};
 
 /// First word of a line with an anchor, and the number of its words.
 const ANCHOR: &str = "conclave-anchor-1";
@@ -25,12 +27,20 @@ const ANCHOR_WORDS: usize = 9;
 /// Runs a command that proves the audit trail.
 pub(super) async fn run(command: TrailCommand, output: Output, open: OpenBarrier) -> anyhow::Result<()> {
     match command {
-        TrailCommand::Verify(args) => match &args.offline {
-            Some(copy) => report(&[offline(copy, &args, open)?], output),
-            None => report(&connect(&args.connection)?.verify_trail().await?, output),
-        },
+        TrailCommand::Verify(args) => {
+            let nodes = match &args.offline {
+                Some(copy) => vec![offline(copy, &args, open)?],
+                None => connect(&args.connection)?.verify_trail().await?,
+            };
+            let json: Vec<Value> = nodes.iter().map(node_json).collect();
+            output.print(&json!({ "nodes": json }), |out| nodes.iter().try_for_each(|node| lines(out, node)))?;
+            verdict(&nodes, args.anchors.is_some(), args.allow_known_gaps)
+        }
         TrailCommand::Anchors { connection } => {
             let lines = connect(&connection)?.trail_anchors().await?;
+            if lines.is_empty() {
+                warn("the cluster has no anchors yet. Nodes add them every second");
+            }
             output.print(&json!({ "anchors": lines }), |out| lines.iter().try_for_each(|line| writeln!(out, "{line}")))
         }
     }
@@ -38,16 +48,20 @@ pub(super) async fn run(command: TrailCommand, output: Output, open: OpenBarrier
 
 /// Verifies a copy of a node's trail, whose barrier terms `open` gets out of the node's keyring.
 fn offline(copy: &Path, args: &VerifyArgs, open: OpenBarrier) -> anyhow::Result<NodeTrail> {
-    let barrier = open(args.config.as_deref().context("--config is missing")?)?;
+    let (barrier, days) = open(args.config.as_deref().context("--config is missing")?)?;
     let anchors = match &args.anchors {
-        Some(path) => anchors(&crate::files::read_text(path)?, &barrier)?,
-        None => Vec::new(),
+        Some(path) => anchors(&read_text(path)?, &barrier).with_context(|| path.display().to_string())?,
+        None => {
+            warn("without --anchors, a chain that was rewritten or cut off cannot be detected");
+            Vec::new()
+        }
     };
     let mut extract: Box<dyn Write> = match &args.extract {
         Some(path) => Box::new(BufWriter::new(new_file(path)?)),
         None => Box::new(std::io::sink()),
     };
-    let (node, chains) = audit::NodeTrail::verify_copy(copy, Arc::new(barrier), &anchors, &mut extract)?;
+    let verified = audit::NodeTrail::verify_copy(copy, Arc::new(barrier), &anchors, days, &mut extract);
+    let (node, chains) = verified.with_context(|| format!("cannot verify {}", copy.display()))?;
     extract.flush()?;
     Ok(NodeTrail { id: node.0, result: Ok(chains.into_iter().map(chain).collect()) })
 }
@@ -58,24 +72,38 @@ fn new_file(path: &Path) -> anyhow::Result<File> {
     opened.with_context(|| format!("cannot make {}", path.display()))
 }
 
-/// Reads lines of `conclave audit anchors`. Each must have its signature.
+/// Parses the output of `conclave audit anchors`, as text or JSON. Every line must have a valid signature.
 fn anchors(text: &str, barrier: &Barrier) -> anyhow::Result<Vec<Anchor>> {
-    let line = |(number, line): (usize, &str)| {
-        anchor(line, barrier).with_context(|| format!("line {} is no anchor of this cluster", number + 1))
+    let lines: Vec<String> = if text.trim_start().starts_with('{') {
+        let mut document: Value = serde_json::from_str(text).context("it is not valid JSON")?;
+        serde_json::from_value(document["anchors"].take()).context("it has no list `anchors`")?
+    } else {
+        // Files that were appended to each other have a byte-order mark in the middle.
+        text.replace("\r\n", "\n").split(['\n', '\r']).map(|line| line.replace('\u{feff}', "")).collect()
     };
-    text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty()).map(line).collect()
+    let numbered = (1..).zip(&lines).filter(|(_, line)| !line.trim().is_empty());
+    let parse = |(number, line): (usize, &String)| anchor(line, barrier).with_context(|| format!("line {number}"));
+    let anchors = numbered.map(parse).collect::<anyhow::Result<Vec<_>>>()?;
+    anyhow::ensure!(!anchors.is_empty(), "it contains no anchors. Save the output of `conclave audit anchors`");
+    Ok(anchors)
 }
 
-fn anchor(line: &str, barrier: &Barrier) -> Option<Anchor> {
+fn anchor(line: &str, barrier: &Barrier) -> anyhow::Result<Anchor> {
+    let malformed = || anyhow::anyhow!("not an anchor, which has {ANCHOR_WORDS} words and starts with {ANCHOR}");
     let words: Vec<&str> = line.split_whitespace().collect();
-    let [ANCHOR, cluster, node, sequence, hash, at, term, _, signature] = words[..] else { return None };
-    let signed = words.get(..ANCHOR_WORDS - 3)?.join(" ");
-    let is_signed =
-        barrier.public_key(term.parse().ok()?)?.has_signed(signed.as_bytes(), &hex::decode(signature).ok()?);
-    let is_ours = cluster.parse::<ClusterId>().is_ok_and(|cluster| cluster == barrier.cluster());
-    let head = Head { sequence: sequence.parse().ok()?, hash: hex::decode(hash).ok()?.try_into().ok()? };
-    let anchor = Anchor { node: NodeId(node.parse().ok()?), head, time: Timestamp::from_millis(at.parse().ok()?) };
-    (is_signed && is_ours).then_some(anchor)
+    let [ANCHOR, cluster, node, sequence, hash, at, term, _, signature] = words[..] else { return Err(malformed()) };
+    let parse = || {
+        let head = Head { sequence: sequence.parse().ok()?, hash: hex::decode(hash).ok()?.try_into().ok()? };
+        let anchor = Anchor { node: NodeId(node.parse().ok()?), head, time: Timestamp::from_millis(at.parse().ok()?) };
+        Some((anchor, cluster.parse::<ClusterId>().ok()?, term.parse::<u32>().ok()?, hex::decode(signature).ok()?))
+    };
+    let (anchor, cluster, term, signature) = parse().ok_or_else(malformed)?;
+    anyhow::ensure!(cluster == barrier.cluster(), "the anchor belongs to another cluster, {cluster}");
+    let key = barrier.public_key(term);
+    let key = key.with_context(|| format!("it is signed with barrier term {term}, which the keyring does not have"))?;
+    let signed = words[..ANCHOR_WORDS - 3].join(" ");
+    anyhow::ensure!(key.has_signed(signed.as_bytes(), &signature), "the signature of the anchor is invalid");
+    Ok(anchor)
 }
 
 fn chain(types::TrailChain { node, first, last, anchors, fault }: types::TrailChain) -> TrailChain {
@@ -87,15 +115,35 @@ fn chain(types::TrailChain { node, first, last, anchors, fault }: types::TrailCh
     TrailChain { node: node.0, first, last, anchors, fault }
 }
 
-/// Prints what was found. A fault is a failure.
-fn report(nodes: &[NodeTrail], output: Output) -> anyhow::Result<()> {
-    let json: Vec<Value> = nodes.iter().map(node_json).collect();
-    output.print(&json!({ "nodes": json }), |out| nodes.iter().try_for_each(|node| lines(out, node)))?;
-    let is_wrong =
-        |node: &NodeTrail| node.result.as_ref().map_or(true, |chains| chains.iter().any(|chain| chain.fault.is_some()));
-    let wrong = nodes.iter().filter(|node| is_wrong(node)).count();
-    anyhow::ensure!(wrong == 0, "the audit trail of {wrong} of {} nodes could not be proved", nodes.len());
-    Ok(())
+fn is_known_gap(fault: &TrailFault) -> bool {
+    fault.what.starts_with(KNOWN_GAP)
+}
+
+/// Turns the findings into the exit status.
+fn verdict(nodes: &[NodeTrail], has_anchors_file: bool, allow_known_gaps: bool) -> anyhow::Result<()> {
+    let has_failed = |node: &&NodeTrail| match &node.result {
+        Ok(chains) => {
+            let mut faults = chains.iter().filter_map(|chain| chain.fault.as_ref());
+            !has_own_records(node.id, chains) || faults.any(|fault| !is_known_gap(fault))
+        }
+        Err(_) => true,
+    };
+    let failed = nodes.iter().filter(has_failed).count();
+    anyhow::ensure!(!nodes.is_empty(), "no node has verified its audit trail");
+    anyhow::ensure!(failed == 0, "the audit trail of {failed} of {} nodes could not be verified", nodes.len());
+    let chains = || nodes.iter().filter_map(|node| node.result.as_ref().ok()).flatten();
+    let has_matched = chains().any(|chain| chain.anchors > 0);
+    anyhow::ensure!(has_matched || !has_anchors_file, "none of the anchors refers to a record in this copy");
+    if allow_known_gaps || chains().all(|chain| chain.fault.is_none()) {
+        return Ok(());
+    }
+    warn("the audit trail is intact except for known gaps, which a restore has recorded. See --allow-known-gaps");
+    Err(Different.into())
+}
+
+/// A node writes a record at every start, so a trail without one is incomplete.
+fn has_own_records(id: u64, chains: &[TrailChain]) -> bool {
+    chains.iter().any(|chain| chain.node == id && chain.last > 0)
 }
 
 fn lines(out: &mut dyn Write, node: &NodeTrail) -> std::io::Result<()> {
@@ -105,14 +153,24 @@ fn lines(out: &mut dyn Write, node: &NodeTrail) -> std::io::Result<()> {
         Err(error) => return writeln!(out, "node {id}: {error}"),
     };
     for TrailChain { node, first, last, anchors, fault } in chains {
+        if *last > 0 && fault.as_ref().is_none_or(is_known_gap) {
+            writeln!(out, "node {id}: records {first} to {last} of node {node} are good, with {anchors} anchors")?;
+        }
         match fault {
-            None => {
-                writeln!(out, "node {id}: records {first} to {last} of node {node} are good, with {anchors} anchors")?
+            None => {}
+            Some(TrailFault { sequence: 0 | 1, what, .. }) => {
+                writeln!(out, "node {id}: records of node {node}: {what}")?
+            }
+            Some(TrailFault { sequence, after_ms: 0, what }) => {
+                writeln!(out, "node {id}: record {sequence} of node {node}: {what}")?;
             }
             Some(TrailFault { sequence, after_ms, what }) => {
                 writeln!(out, "node {id}: record {sequence} of node {node}, after {}: {what}", date(*after_ms))?;
             }
         }
+    }
+    if !has_own_records(id, chains) {
+        writeln!(out, "node {id}: it has no records of its own")?;
     }
     Ok(())
 }
@@ -130,8 +188,8 @@ fn node_json(node: &NodeTrail) -> Value {
 }
 
 fn chain_json(TrailChain { node, first, last, anchors, fault }: &TrailChain) -> Value {
-    let fault = fault.as_ref().map(|TrailFault { sequence, after_ms, what }| {
-        json!({ "sequence": sequence, "after": date(*after_ms), "what": what })
+    let fault = fault.as_ref().map(|fault @ TrailFault { sequence, after_ms, what }| {
+        json!({ "sequence": sequence, "after": date(*after_ms), "what": what, "known_gap": is_known_gap(fault) })
     });
     json!({ "node": node, "first": first, "last": last, "anchors": anchors, "fault": fault })
 }
@@ -154,10 +212,36 @@ mod tests {
             head: Head { sequence: 300, hash: [0xab; 32] },
             time: Timestamp::from_millis(1_700_000_000_000),
         };
-        assert_eq!(anchors(&format!("{good}\n\n{good}\n"), &barrier).unwrap(), [expected, expected]);
+        for saved in [
+            format!("{good}\n\n{good}\n"),
+            format!("{good}\r\n\u{feff}{good}\r\n"),
+            format!("{good}\r{good}"),
+            json!({ "anchors": [good, good] }).to_string(),
+        ] {
+            assert_eq!(anchors(&saved, &barrier).unwrap(), [expected, expected]);
+        }
+        for empty in ["", " \r\n\n", r#"{"anchors": []}"#] {
+            assert!(anchors(empty, &barrier).unwrap_err().to_string().contains("no anchors"), "{empty}");
+        }
         let other = signed(&format!("{ANCHOR} {} 2 300 {hash} 1700000000000", ClusterId([8; 16])));
         for wrong in [good.replace(" 300 ", " 301 ").as_str(), &good[..good.len() - 2], &other, "conclave-anchor-1"] {
             assert!(anchors(wrong, &barrier).unwrap_err().to_string().contains("line 1"), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn missing_input_fails_and_a_known_gap_has_its_own_status() {
+        let chain = |node, anchors, what: Option<&str>| {
+            let fault = what.map(|what| TrailFault { sequence: 10, after_ms: 1, what: what.to_owned() });
+            TrailChain { node, first: 1, last: 9, anchors, fault }
+        };
+        let judge = |chains, allow| verdict(&[NodeTrail { id: 101, result: Ok(chains) }], true, allow);
+        let (own, gap) = (chain(101, 1, None), chain(1, 1, Some(&format!("{KNOWN_GAP}lost"))));
+        assert!(judge(vec![own.clone(), gap.clone()], false).unwrap_err().is::<Different>());
+        assert!(judge(vec![own.clone(), gap.clone()], true).is_ok());
+        let tampered = vec![own, gap, chain(2, 0, Some("records are missing"))];
+        for chains in [Vec::new(), vec![chain(1, 1, None)], vec![chain(101, 0, None)], tampered] {
+            assert!(!judge(chains, true).unwrap_err().is::<Different>());
         }
     }
 }

@@ -17,6 +17,7 @@ use net::pki::{CertificateAuthority, Issued};
 use state::{Authority, AuthorityRole, Found, Level, Lineage, State};
 use types::{ClusterId, NodeId};
 
+use super::audit::AuditRestore;
 use super::clients::{Clients, has_rotated_server_ca};
 use super::opened::States;
 use crate::server::SystemClock;
@@ -40,6 +41,7 @@ pub(super) struct Beginning {
     pub(super) token: Option<Token>,
     /// True if the client ports have an authority that no client knows yet.
     pub(super) has_new_authority: bool,
+    audit: Arc<AuditRestore>,
 }
 
 /// The node that was made.
@@ -81,7 +83,8 @@ impl Beginning {
         };
         let state = state.found(found).context("the backup is of a cluster that was never started")?;
         let (keyfile, token, barrier) = (args.keyfile.clone(), args.token()?, Arc::new(barrier));
-        Ok(Self { cluster, keyring, barrier, state, remains, clients, keyfile, token, has_new_authority })
+        let audit = states.audit.clone();
+        Ok(Self { cluster, keyring, barrier, state, remains, clients, keyfile, token, has_new_authority, audit })
     }
 
     /// Another cluster with the same secrets, whose keyring these providers open.
@@ -115,7 +118,8 @@ impl Beginning {
         };
         let state = state.found(found).context("the backup is of a cluster that was never started")?;
         let remains = Remains::default();
-        Ok(Self { cluster, keyring, barrier, state, remains, clients, keyfile, token, has_new_authority })
+        let audit = Arc::new(AuditRestore::of_new_cluster(states, now));
+        Ok(Self { cluster, keyring, barrier, state, remains, clients, keyfile, token, has_new_authority, audit })
     }
 
     /// Writes the node into directories that are empty. A command that is cut off leaves them so that no node starts
@@ -189,6 +193,8 @@ impl Beginning {
             keyfile: self.keyfile.as_deref(),
             token: self.token.as_ref(),
         };
+        let region = files.regions.first().context("the cluster has no region")?;
+        self.audit.write(data_dir, node, &self.barrier, &self.state, region)?;
         write_restored(&options, &files)?;
         Ok(Made { node, config: dir.join("conclave.toml"), data_dir: data_dir.to_owned() })
     }

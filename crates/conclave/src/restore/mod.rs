@@ -3,6 +3,7 @@
 //! ```text
 //! sources       the backup that was asked for, and newer ones
 //! opened        their states. What has ended since the first one stays ended (`state/src/ended.rs`)
+//! audit         the audit trail from the files beside the backups, and its gaps
 //! revoked       `--revoke-credentials` (`state/src/credential.rs`)
 //! summary       what comes back and what does not
 //! clients       the authorities whose clients the node takes
@@ -10,6 +11,7 @@
 //! first_node    the next life of the cluster (`state/src/founding.rs`), in two directories
 //! ```
 
+mod audit;
 mod clients;
 mod first_node;
 mod old_members;
@@ -30,6 +32,7 @@ use consensus::Clock;
 use serde_json::json;
 use state::State;
 
+use self::audit::AuditRestore;
 use self::clients::Clients;
 use self::first_node::{Beginning, Made};
 use self::opened::States;
@@ -52,7 +55,12 @@ pub(crate) fn run(args: &RestoreArgs, output: Output) -> anyhow::Result<()> {
 async fn restore(args: &RestoreArgs, output: Output) -> anyhow::Result<()> {
     let now = SystemClock.now();
     let sources = sources::choose(args).await?;
-    let states = opened::open(&sources, args).await?;
+    let mut states = opened::open(&sources, args).await?;
+    let place = match &sources.chosen {
+        sources::Source::File(path) => backups::Place::around(path),
+        sources::Source::Stored(place, _) => place.clone(),
+    };
+    states.audit = Box::pin(AuditRestore::read(&place, &states, args, now)).await?.into();
     let mut state = one_of(&states)?;
     let mut summary = Summary::of(&states, &state, args.revive, now);
     if args.revoke_credentials {

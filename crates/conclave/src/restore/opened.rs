@@ -17,6 +17,7 @@ use storage::Head;
 use storage::backup::BackupHeader;
 use types::Plaintext;
 
+use super::audit::AuditRestore;
 use super::sources::{Source, Sources};
 use crate::server::AtHand;
 
@@ -36,6 +37,8 @@ pub(super) struct Opened {
 
 /// The states that a restore makes one of.
 pub(super) struct States {
+    /// Empty until the audit files have been read with these keys.
+    pub(super) audit: Arc<AuditRestore>,
     /// The one that was asked for.
     pub(super) chosen: Opened,
     /// The newest one that is known; `None` if that is the chosen one.
@@ -127,14 +130,14 @@ pub(super) async fn open(sources: &Sources, args: &RestoreArgs) -> anyhow::Resul
         match newer_state(source, &keys, chosen.header()).await {
             Ok((newest, unsealed)) => {
                 let chosen = read_older(chosen, &keys, &unsealed).await.with_context(|| sources.chosen.to_string())?;
-                return Ok(States { chosen, newest: Some(newest), unsealed, keys, passed_over });
+                return Ok(States { audit: Arc::default(), chosen, newest: Some(newest), unsealed, keys, passed_over });
             }
             Err(error) => passed_over.push(format!("{source}: {error:#}")),
         }
     }
     let unsealed = keys.unseal(chosen.header())?;
     let chosen = read(chosen, shared(&unsealed)?).await.with_context(|| sources.chosen.to_string())?;
-    Ok(States { chosen, newest: None, unsealed, keys, passed_over })
+    Ok(States { audit: Arc::default(), chosen, newest: None, unsealed, keys, passed_over })
 }
 
 async fn newer_state(source: &Source, keys: &Keys, chosen: &BackupHeader) -> anyhow::Result<(Opened, Unsealed)> {

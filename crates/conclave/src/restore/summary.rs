@@ -1,6 +1,7 @@
 //! The facts that an operator has to know before a restore: what comes back, and what does not.
 
 use std::io::{self, Write};
+use std::sync::Arc;
 
 use backups::BackupName;
 use jiff::Timestamp as Moment;
@@ -8,6 +9,7 @@ use serde_json::{Value, json};
 use state::{Ended, State};
 use types::Timestamp;
 
+use super::audit::AuditRestore;
 use super::opened::States;
 use super::revoked::Revoked;
 
@@ -28,6 +30,7 @@ pub(super) struct Summary {
     ended: Option<(Timestamp, Ended)>,
     rotations: usize,
     deletions: usize,
+    audit: Option<Arc<AuditRestore>>,
     revives: bool,
     /// Present with `--revoke-credentials`.
     pub(super) revoked: Option<Revoked>,
@@ -52,6 +55,7 @@ impl Summary {
             ended: states.newest.as_ref().map(|newest| (newest.header.at, newest.state.ended_since(chosen))),
             rotations: state.rotations().jobs().filter(|job| job.is_under_way()).count(),
             deletions: due,
+            audit: Some(states.audit.clone()),
             revives,
             revoked: None,
             passed_over: states.passed_over.clone(),
@@ -78,6 +82,7 @@ impl Summary {
             "known_until": text(self.ended.map_or(self.at, |(newest, _)| newest)),
             "held_rotations": self.rotations,
             "held_deletions": self.deletions,
+            "audit": self.audit.as_ref().map(|audit| audit.json()),
             "passed_over": self.passed_over,
             "revoked": self.revoked.as_ref().map(Revoked::json),
             "settings_not_restored": NOT_RESTORED,
@@ -121,6 +126,7 @@ impl Summary {
         for why in &self.passed_over {
             writeln!(out, "passed over   {why}")?;
         }
+        self.audit.iter().try_for_each(|audit| audit.describe(out))?;
         let (rotations, deletions) = (counted(self.rotations, "rotation"), counted(self.deletions, "deletion"));
         let is = if self.deletions == 1 { "is" } else { "are" };
         writeln!(out, "held          {rotations} under way, {deletions} that {is} due")?;
@@ -193,6 +199,7 @@ mod tests {
             ended: Some((time(8, 10, 2), ended)),
             rotations: 2,
             deletions: 7,
+            audit: None,
             revives: false,
             revoked: None,
             passed_over: Vec::new(),

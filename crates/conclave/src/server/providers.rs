@@ -158,18 +158,18 @@ pub(super) fn why_closed(keyring: &Keyring, error: &UnsealError, failures: &[Str
     failures.iter().fold(why, |all, failure| format!("{all}; {failure}"))
 }
 
-/// The barrier terms of the node with a configuration, by what opens its keyring without an operator.
+/// Returns the barrier terms of the node with a configuration, unsealed without an operator, and the days for which it
+/// keeps audit records.
 ///
 /// # Errors
 /// A configuration or a keyring that cannot be read, or the reasons why nothing opens the keyring.
-pub(crate) fn barrier(config: &Path) -> anyhow::Result<Barrier> {
-    let Config { keys, .. } = Config::load(config)?;
+pub(crate) fn barrier(config: &Path) -> anyhow::Result<(Barrier, u32)> {
+    let Config { keys, audit, storage, .. } = Config::load(config)?;
     let keyring = Keyring::load(&keys.keyring)?;
     let at_hand = AtHand::unattended(&keys);
     let unsealed = keyring.unseal(&at_hand.refs());
-    Ok(unsealed
-        .with_context(|| format!("{} does not open: {}", keys.keyring.display(), at_hand.failures.join("; ")))?
-        .barrier)
+    let failed = || format!("{} does not open: {}", keys.keyring.display(), at_hand.failures.join("; "));
+    Ok((unsealed.with_context(failed)?.barrier, audit.options(&storage).days))
 }
 
 /// The keyfile of the configuration, if there is one and no other user can read it.

@@ -1,5 +1,7 @@
 //! The audit trail of the node: where it is, and the copies that the members give each other.
 
+mod former;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
@@ -17,7 +19,7 @@ use super::SystemClock;
 use crate::config::{Config, Durable};
 
 /// Folder of the trail in the data directory.
-pub(super) const FOLDER: &str = "audit";
+pub(crate) const FOLDER: &str = "audit";
 /// Pause between two looks for records that a peer has. A search on any node finds what is as old.
 const COPY_EVERY: Duration = Duration::from_millis(400);
 /// Pause between two reports to the cluster.
@@ -68,7 +70,7 @@ pub(super) struct OfPeers {
 }
 
 /// The anchors that a state has.
-fn anchors(state: &State) -> Vec<Anchor> {
+pub(crate) fn anchors(state: &State) -> Vec<Anchor> {
     let of_node = |trail: &Arc<TrailAnchors>| {
         let node = trail.node;
         let anchor = move |TrailAnchor { sequence, hash, at }| Anchor { node, head: Head { sequence, hash }, time: at };
@@ -147,35 +149,47 @@ pub(super) async fn keep_copies(replica: Replica, trail: Arc<NodeTrail>) {
     let mut changed = BTreeSet::new();
     // Members that gave their own records the last time. A third node would have to unpack them and pack them again.
     let mut answering = BTreeSet::new();
+    let mut has_merged = false;
     loop {
         tokio::time::sleep(COPY_EVERY).await;
-        let members = replica.members();
-        answering.retain(|peer| members.contains_key(peer));
-        for peer in members.into_keys().filter(|peer| *peer != replica.id()) {
+        let members: BTreeSet<NodeId> = replica.members().into_keys().collect();
+        trail.begin_copy_round(members.clone());
+        answering.retain(|peer| members.contains(peer));
+        let (mut reached, mut is_behind) = (members.len() == 1, false);
+        for peer in members.iter().copied().filter(|peer| *peer != replica.id()) {
             answering.remove(&peer);
             match copy_from(&replica, &trail, peer, &answering, &mut changed).await {
-                Ok(()) => drop(answering.insert(peer)),
+                Ok(has_more) => {
+                    answering.insert(peer);
+                    (reached, is_behind) = (true, is_behind || has_more);
+                }
                 Err(error) => {
                     tracing::debug!(%peer, error = format!("{error:#}"), "the audit trail of a peer is not copied now");
                 }
             }
         }
+        // A chain only grows at its end, so the cluster's older records must come first.
+        if !has_merged && reached && !is_behind && members.contains(&replica.id()) {
+            Box::pin(former::merge_all(&trail, &members)).await;
+            has_merged = true;
+        }
     }
 }
 
+/// Copies some of a peer's records. Returns true if it has more.
 async fn copy_from(
     replica: &Replica,
     trail: &Arc<NodeTrail>,
     peer: NodeId,
     left_out: &BTreeSet<NodeId>,
     changed: &mut BTreeSet<NodeId>,
-) -> anyhow::Result<()> {
+) -> anyhow::Result<bool> {
     for _ in 0..ANSWERS_AT_ONCE {
         let mut known = trail.ends();
         known.extend(changed.iter().chain(left_out).chain([&replica.id()]).map(|node| (*node, u64::MAX)));
         let parcels = replica.peer_trail(peer, &known, trail.keeps_packed()).await?;
         if parcels.is_empty() {
-            return Ok(());
+            return Ok(false);
         }
         let parcel = |TrailParcel { node, first, sealed }| Parcel { node, first, sealed };
         let parcels: Vec<Parcel> = parcels.into_iter().map(parcel).collect();
@@ -183,7 +197,7 @@ async fn copy_from(
         match tokio::task::spawn_blocking(move || taking.take(&parcels)).await? {
             Ok(ticket) if has_more => ticket.durable().await?,
             // A busy peer always has a few new records. They wait for the next turn, and come in one parcel then.
-            Ok(ticket) => return Ok(ticket.durable().await?),
+            Ok(ticket) => return Ok(ticket.durable().await.map(|()| false)?),
             Err(unread) if !unread.is_proved() => return Err(unread.into()),
             Err(contradiction) => {
                 tracing::error!(%peer, "{contradiction}: its audit trail was changed, and is copied no more");
@@ -191,5 +205,5 @@ async fn copy_from(
             }
         }
     }
-    Ok(())
+    Ok(true)
 }

@@ -32,19 +32,8 @@ impl Page<'_> {
         record[member].as_str().unwrap_or_default()
     }
 
-    /// Returns the caller. Only root and users are shown by a bare name, since others can choose theirs.
     fn caller(record: &Value) -> String {
-        let text = |field| Self::text(&record["userIdentity"], field);
-        match text("type") {
-            "Root" => "root".to_owned(),
-            "IAMUser" if text("userName").eq_ignore_ascii_case("root") => format!("user/{}", text("userName")),
-            "IAMUser" => text("userName").to_owned(),
-            "AssumedRole" => format!("role/{}", text("arn").split_once('/').unwrap_or_default().1),
-            "WebIdentityUser" => format!("web-identity/{}", text("principalId")),
-            "AWSAccount" => format!("account/{}/{}", text("accountId"), text("principalId")),
-            "" => format!("service/{}", text("invokedBy")),
-            _ => format!("unauthenticated/{}", text("accessKeyId")),
-        }
+        service::caller_name(record)
     }
 
     /// The object of an event: the name that the request gave, or else the end of its ARN.
@@ -91,23 +80,4 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
 fn day(text: &str) -> Option<Timestamp> {
     let start: jiff::Timestamp = format!("{text}T00:00:00Z").parse().ok()?;
     u64::try_from(start.as_millisecond()).ok().map(Timestamp::from_millis)
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn only_root_is_shown_as_root() {
-        for (identity, expected) in [
-            (json!({"type": "Root"}), "root"),
-            (json!({"type": "IAMUser", "userName": "root"}), "user/root"),
-            (json!({"type": "AssumedRole", "arn": "arn:aws:sts::1:assumed-role/ci/root"}), "role/ci/root"),
-            (json!({"type": "Unknown", "accessKeyId": "root"}), "unauthenticated/root"),
-        ] {
-            assert_eq!(Page::caller(&json!({ "userIdentity": identity })), expected);
-        }
-    }
 }

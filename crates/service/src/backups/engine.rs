@@ -3,17 +3,23 @@
 //! The leader has a follower make the backup, writes it to its place and reads it back: each chunk is opened and the
 //! digest of its records compared. What came of it stands in the state, so the next leader goes on from there. If
 //! leadership changes meanwhile, two backups may be made, which harms nothing.
+//!
+//! The audit trail is copied before a backup, so that it is in place when the backup appears, and again afterwards, so
+//! that it has every record that the backup's anchors refer to.
 
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
+use ::audit::backup::Position;
 use ::backups::{Place, PlaceError, SPARED, Stored, opens_with, provider_id};
 use consensus::{Proposal, Replica};
 use futures_util::StreamExt;
 use key_service::Keyring;
 use state::{BackupFailure, BackupProgress, BackupSchedule, Command, KeptBackups, MadeBackup, NoteBackup};
+use storage::backup::Founding;
 use types::{Principal, ProposalId, Timestamp, limits};
 
+use super::audit::{AuditCopier, Request};
 use super::increments::{LastFull, series};
 use super::times::{is_due, is_overdue};
 use super::{keep, place};
@@ -30,10 +36,14 @@ const NOTE_PAUSE: Duration = Duration::from_secs(1);
 const MOST_GROUPS: usize = 50;
 /// Characters of a failure's reason.
 const REASON_CHARS: usize = 500;
+/// Prefix of the failure of a backup that is complete except for the audit trail.
+const AUDIT_FAILURE: &str = "the backup is stored, but copying the audit trail failed: ";
+/// Delay before that copy is retried.
+const AUDIT_RETRY_AFTER: Duration = Duration::from_mins(1);
 
 /// Works until the service is gone, whenever this node leads.
 pub(super) async fn run(door: Weak<Door<Replica>>) {
-    let (mut was_overdue, mut full) = (false, None);
+    let (mut was_overdue, mut full, mut copier) = (false, None, AuditCopier::default());
     loop {
         tokio::time::sleep(LOOK_EVERY).await;
         let Some(door) = door.upgrade() else { return };
@@ -43,7 +53,7 @@ pub(super) async fn run(door: Weak<Door<Replica>>) {
         // An upload may take hours, and would keep every secret of this state in memory.
         drop(published);
         let Some(schedule) = schedule.as_ref().filter(|_| door.replicated.leading_term().is_some()) else {
-            (was_overdue, full) = (false, None);
+            (was_overdue, full, copier) = (false, None, AuditCopier::default());
             continue;
         };
         let (progress, now) = (progress.as_deref(), door.clock.now());
@@ -54,7 +64,10 @@ pub(super) async fn run(door: Weak<Door<Replica>>) {
         }
         was_overdue = overdue;
         if is_due(schedule, progress, now) {
-            Box::pin(take_turn(&door, schedule, progress.cloned().unwrap_or_default(), &mut full, now)).await;
+            let before = progress.cloned().unwrap_or_default();
+            Box::pin(take_turn(&door, schedule, before, &mut full, &mut copier, now)).await;
+        } else if let Some(progress) = progress.filter(|progress| is_audit_retry_due(progress, now)) {
+            Box::pin(retry_audit(&door, schedule, progress.clone(), &mut copier, now)).await;
         }
     }
 }
@@ -65,10 +78,11 @@ async fn take_turn(
     schedule: &BackupSchedule,
     before: BackupProgress,
     full: &mut Option<LastFull>,
+    copier: &mut AuditCopier,
     now: Timestamp,
 ) {
     let began = Instant::now();
-    let progress = match make(door, schedule, &before, full, now).await {
+    let progress = match Box::pin(make(door, schedule, &before, full, copier, now)).await {
         Ok(progress) => {
             let made = progress.last.as_ref().map(|made| (&*made.name, made.bytes));
             let (name, bytes) = made.unwrap_or_default();
@@ -77,8 +91,7 @@ async fn take_turn(
         }
         Err(reason) => {
             tracing::warn!(place = &*schedule.terms.to, reason, "a scheduled backup has failed");
-            let reason = reason.chars().take(REASON_CHARS).collect::<String>().into();
-            BackupProgress { failure: Some(BackupFailure { at: now, reason }), ..before }
+            BackupProgress { failure: Some(failure(&reason, now)), ..before }
         }
     };
     note(door, NoteBackup { since: schedule.since, progress }).await;
@@ -89,9 +102,12 @@ async fn make(
     schedule: &BackupSchedule,
     before: &BackupProgress,
     full: &mut Option<LastFull>,
+    copier: &mut AuditCopier,
     now: Timestamp,
 ) -> Result<BackupProgress, String> {
     let place = place::of(door, &schedule.terms).await?;
+    // The second copy reports a failure that persists.
+    let _failed = Box::pin(copy_audit(door, &place, copier, u32::MAX, None)).await;
     if let Some(last) = full
         && !place.list().await.is_ok_and(|listed| listed.iter().any(|found| last.is(found)))
     {
@@ -114,7 +130,59 @@ async fn make(
     let left = left.inspect_err(|error| tracing::warn!(error = error.with_causes(), "old backups stay")).ok();
     let made = MadeBackup { name: name.to_string().into(), index: name.index, at: now, secrets, bytes: sum.bytes };
     let kept = kept(&before.kept, left.as_deref(), name.index, &header.keyring);
-    Ok(BackupProgress { last: Some(made), failure: None, verified, kept })
+    let (term, oldest) = (header.keyring.terms().max(), left.and_then(|left| left.into_iter().min()));
+    let copied = Box::pin(copy_audit(door, &place, copier, term.unwrap_or(u32::MAX), oldest)).await;
+    Ok(BackupProgress { last: Some(made), failure: audit_failure(copied, now), verified, kept })
+}
+
+fn failure(reason: &str, at: Timestamp) -> BackupFailure {
+    BackupFailure { at, reason: reason.chars().take(REASON_CHARS).collect::<String>().into() }
+}
+
+/// Copies the audit trail, encrypted under a barrier term no newer than `newest_term`.
+async fn copy_audit(
+    door: &Door<Replica>,
+    place: &Place,
+    copier: &mut AuditCopier,
+    newest_term: u32,
+    oldest_backup: Option<u64>,
+) -> Result<(), String> {
+    let barrier = door.shared_barrier();
+    let barrier = barrier.up_to(newest_term.min(barrier.active_term())).map_err(|error| error.to_string())?;
+    let position = {
+        let published = door.replicated.local_state();
+        let Founding { epoch, lineage } = Founding::of(&published.state, barrier.cluster());
+        Position { epoch, lineage, index: published.applied_index, at: door.clock.now() }
+    };
+    let (trail, agreed_time) = (&*door.recording.trail, door.replicated.agreed_time().await);
+    copier.copy(Request { place, trail, barrier: &barrier, position, agreed_time, oldest_backup }).await
+}
+
+fn audit_failure(copied: Result<(), String>, now: Timestamp) -> Option<BackupFailure> {
+    let reason = copied.err()?;
+    tracing::warn!(reason, "the audit trail is not backed up completely");
+    Some(failure(&format!("{AUDIT_FAILURE}{reason}"), now))
+}
+
+fn is_audit_retry_due(progress: &BackupProgress, now: Timestamp) -> bool {
+    let failure = progress.failure.as_ref().filter(|failure| failure.reason.starts_with(AUDIT_FAILURE));
+    failure.is_some_and(|failure| now.since(failure.at) >= AUDIT_RETRY_AFTER)
+}
+
+/// Repeats only the copy of the audit trail, so that its failure does not fill the destination with backups.
+async fn retry_audit(
+    door: &Door<Replica>,
+    schedule: &BackupSchedule,
+    before: BackupProgress,
+    copier: &mut AuditCopier,
+    now: Timestamp,
+) {
+    let copied = match place::of(door, &schedule.terms).await {
+        Ok(place) => Box::pin(copy_audit(door, &place, copier, u32::MAX, None)).await,
+        Err(reason) => Err(reason),
+    };
+    let progress = BackupProgress { failure: audit_failure(copied, now), ..before };
+    note(door, NoteBackup { since: schedule.since, progress }).await;
 }
 
 /// Deletes backups that are no longer wanted, and answers the log indexes of the others.

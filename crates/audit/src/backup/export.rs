@@ -1,0 +1,181 @@
+//! Adds a node's new records, and its copies of other nodes' records, to a series.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::{Arc, Weak};
+
+use prost::Message;
+use types::{NodeId, Timestamp};
+
+use super::format::{BackupFile, Chunk, End, Listed, PackedRun, Series};
+use crate::catalog::Catalog;
+use crate::copies::{Collected, read_after};
+use crate::packed::Packed;
+use crate::retained::{Records, is_damage};
+use crate::run::{Head, time};
+use crate::store::{Reader, Store};
+
+/// Size at which a segment is full.
+const SEGMENT_BYTES: usize = 8 << 20;
+/// Size below which new records stay in the manifest. It bounds the number of segments under frequent backups.
+const TAIL_BYTES: usize = 256 << 10;
+/// A series is replaced once it exceeds this multiple of the trail's capacity. It then holds evicted records.
+const CAPACITY_FACTOR: u64 = 2;
+
+/// A node's trail at the start of an export.
+#[derive(Debug)]
+pub struct ExportSource {
+    /// Weak, because a store that has failed can be reopened only after it is dropped.
+    pub(crate) store: Weak<Store>,
+    pub(crate) catalog: Arc<Catalog>,
+    /// Later records are left to the next export.
+    pub(crate) heads: BTreeMap<NodeId, Head>,
+    pub(crate) cluster_term: u32,
+    pub(crate) days: u32,
+    pub(crate) capacity: u64,
+    pub(crate) now: Timestamp,
+}
+
+/// An export in progress. The series is valid between any two calls, so a failed export can be resumed.
+#[derive(Debug)]
+pub struct Export {
+    source: ExportSource,
+    series: Series,
+    /// The segment that was returned last and is not stored yet.
+    pending: Option<Listed>,
+    /// Number of the last retained file that was searched.
+    retained_file: u64,
+    faults: Vec<String>,
+}
+
+impl ExportSource {
+    /// Returns whether a series has outgrown the trail, and should be replaced with a new one.
+    pub fn is_outgrown_by(&self, series: &Series) -> bool {
+        let bytes: u64 = series.content.segments.iter().map(|segment| segment.bytes).sum();
+        bytes > self.capacity.saturating_mul(CAPACITY_FACTOR)
+    }
+}
+
+impl Export {
+    /// Starts to add the records that the series lacks.
+    pub fn new(source: ExportSource, mut series: Series) -> Self {
+        series.renew_keys(source.cluster_term);
+        series.content.days = source.days;
+        Self { source, series, pending: None, retained_file: 0, faults: Vec::new() }
+    }
+
+    /// Reads records and returns the next segment to store, or `None` if the rest belongs in the manifest. It blocks.
+    ///
+    /// # Errors
+    /// The trail cannot be read. Damaged records are skipped and reported by [`Self::finish`] instead.
+    pub fn next_segment(&mut self) -> io::Result<Option<BackupFile>> {
+        let store = self.source.store.upgrade().ok_or_else(|| io::Error::other("the audit trail was closed"))?;
+        let mut reader = Reader::new(&store);
+        while self.series.content.tail.encoded_len() < SEGMENT_BYTES {
+            match self.next_node() {
+                Some(node) => self.add_run(&mut reader, node)?,
+                None if self.series.skipped.is_empty() => break,
+                None => self.add_retained(&store)?,
+            }
+        }
+        if self.series.content.tail.encoded_len() < TAIL_BYTES {
+            return Ok(None);
+        }
+        let (listed, file) = self.series.seal_tail();
+        self.pending = Some(listed);
+        Ok(Some(file))
+    }
+
+    /// Records that the last segment is durable in the destination.
+    pub fn segment_stored(&mut self) {
+        if let Some(listed) = self.pending.take() {
+            self.series.content.segments.push(listed);
+            self.series.content.tail = Chunk::default();
+        }
+    }
+
+    /// Returns the series, and a description of each part of the trail that could not be copied.
+    pub fn finish(self) -> (Series, Vec<String>) {
+        (self.series, self.faults)
+    }
+
+    fn copied(&self, node: NodeId) -> u64 {
+        self.series.content.ends.get(&node.0).map_or(0, |end| end.sequence)
+    }
+
+    /// Returns the node with the oldest record that is not copied yet. Segments can then expire in their order.
+    fn next_node(&self) -> Option<NodeId> {
+        let behind = self.source.heads.iter().filter(|(node, head)| self.copied(**node) < head.sequence);
+        let next = behind.filter_map(|(node, _)| self.source.catalog.after(*node, self.copied(*node)));
+        next.min_by_key(|(_, facts)| facts.earliest).map(|(_, facts)| facts.node)
+    }
+
+    fn add_run(&mut self, reader: &mut Reader<'_>, node: NodeId) -> io::Result<()> {
+        let copied = self.copied(node);
+        let Some((_, next)) = self.source.catalog.after(node, copied) else { return Ok(()) };
+        if next.first > copied + 1 {
+            self.series.skipped.push((node.0, copied + 1, next.first - 1));
+        }
+        let unread = End { sequence: next.last(), hash: Vec::new() };
+        if next.latest.plus_days(self.source.days) < self.source.now {
+            self.series.content.ends.insert(node.0, unread);
+            return Ok(());
+        }
+        match read_after(reader, &self.source.catalog, node, copied) {
+            Ok(Some(run)) => self.push(run)?,
+            // Retention has just deleted it.
+            Ok(None) => {}
+            Err(error) if error.is_damage() => {
+                self.faults.push(format!("records {} to {} of node {node} are damaged", next.first, next.last()));
+                self.series.content.ends.insert(node.0, unread);
+            }
+            Err(error) => return Err(io::Error::other(error)),
+        }
+        Ok(())
+    }
+
+    fn push(&mut self, Collected { facts, before, after, frames }: Collected) -> io::Result<()> {
+        let (node, content) = (facts.node, &mut self.series.content);
+        let previous = content.ends.get(&node.0).filter(|end| end.sequence == before.sequence && !end.hash.is_empty());
+        if previous.is_some_and(|end| end.hash != before.hash) {
+            // The earlier copy is the evidence, so it is not continued.
+            self.faults.push(format!("record {} of node {node} contradicts the records copied earlier", facts.first));
+            self.source.heads.remove(&node);
+            return Ok(());
+        }
+        let packed = Packed::of(facts, before, after, &frames)?.into_bytes();
+        content.tail.runs.push(PackedRun { node: node.0, first: facts.first, packed });
+        content.tail.latest_ms = content.tail.latest_ms.max(facts.latest.as_millis());
+        content.ends.insert(node.0, End { sequence: after.sequence, hash: after.hash.to_vec() });
+        Ok(())
+    }
+
+    /// Copies the records of the next retained file that were evicted from their chain before an export reached them.
+    fn add_retained(&mut self, store: &Store) -> io::Result<()> {
+        let retained = store.retained();
+        let Some(file) = retained.files().find(|file| file.number > self.retained_file) else {
+            self.series.skipped.clear();
+            return Ok(());
+        };
+        self.retained_file = file.number;
+        let all = match retained.read(&store.terms.barrier, file.number) {
+            Err(error) if is_damage(&error) => {
+                self.faults.push(format!("retained file {} is damaged", file.number));
+                return Ok(());
+            }
+            all => all?,
+        };
+        let (mut wanted, tail) = (Records::default(), &mut self.series.content.tail);
+        for (node, sequence, message) in all.iter() {
+            let covers = |(of, first, last): &(u64, u64, u64)| *of == node.0 && (*first..=*last).contains(&sequence);
+            if self.series.skipped.iter().any(covers) {
+                wanted.push(node, sequence, message);
+                tail.latest_ms = tail.latest_ms.max(time(message).as_millis());
+            }
+        }
+        if wanted.bytes() > 0 {
+            tail.retained.push(wanted.compress()?);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,167 @@
+//! Reads a series during a restore: finds what is missing, and writes the trail of the first node.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::path::Path;
+use std::sync::{Arc, PoisonError};
+
+use key_service::Barrier;
+use types::{NodeId, Timestamp};
+
+use super::format::{Chunk, FileError};
+use crate::catalog::{Catalog, Slot};
+use crate::copies::Copied;
+use crate::gaps::MissingRange;
+use crate::packed::Packed;
+use crate::record::Record;
+use crate::retained::Records;
+use crate::run::{Head, Run, push_record};
+use crate::store::{Archived, Store, append_durably};
+use crate::verify::Anchor;
+
+/// Size of a segment of the restored log.
+const LOG_SEGMENT_BYTES: u64 = 1 << 20;
+/// Records in the log at which they are moved to the archive: about one full archive file.
+const ARCHIVE_RECORDS: u64 = 100_000;
+
+/// The records that a restore brings back.
+#[derive(Debug, Default)]
+pub struct Inventory {
+    records: u64,
+    /// The first and the last sequence number of each node.
+    spans: BTreeMap<NodeId, (u64, u64)>,
+    holes: Vec<MissingRange>,
+    has_skipped: bool,
+}
+
+impl Inventory {
+    /// Decodes the next chunk and counts its records.
+    ///
+    /// # Errors
+    /// The chunk is malformed. The inventory is unchanged then.
+    pub fn add(&mut self, chunk: &Chunk) -> Result<(), FileError> {
+        let (runs, retained) = (runs(chunk)?, retained(chunk)?);
+        runs.iter().try_for_each(|run| run.unpack().map(drop)).map_err(|_| FileError::Malformed)?;
+        self.records += retained.iter().map(|records| records.iter().count() as u64).sum::<u64>();
+        for Packed { facts, before, .. } in runs {
+            let previous = self.spans.get(&facts.node).map(|(_, last)| *last);
+            let may_lack_start = self.has_skipped && !before.begins_chain();
+            if previous.map_or(may_lack_start, |last| last < before.sequence) {
+                let first = previous.unwrap_or(0) + 1;
+                self.holes.push(MissingRange { node: facts.node, first, last: Some(before.sequence) });
+            }
+            self.spans.entry(facts.node).or_insert((facts.first, 0)).1 = facts.last();
+            self.records += facts.count;
+        }
+        Ok(())
+    }
+
+    /// Notes that the next segment is left out.
+    pub const fn skip(&mut self) {
+        self.has_skipped = true;
+    }
+
+    /// Returns the number of records.
+    pub const fn records(&self) -> u64 {
+        self.records
+    }
+
+    /// Returns the ranges that are lost: holes, anchored records that are absent, and everything that `members` wrote
+    /// after their last copied record. The anchors must be within the retention period.
+    pub fn missing(&self, anchors: &[Anchor], members: impl IntoIterator<Item = NodeId>) -> Vec<MissingRange> {
+        let span = |node| self.spans.get(&node).copied().unwrap_or_default();
+        let mut missing: BTreeSet<MissingRange> = self.holes.iter().copied().collect();
+        let rest_of = |node| MissingRange { node, first: span(node).1 + 1, last: None };
+        missing.extend(members.into_iter().map(rest_of));
+        for &Anchor { node, head, .. } in anchors {
+            let (first, last) = span(node);
+            if head.sequence < first {
+                missing.insert(MissingRange { node, first: 1, last: Some(first - 1) });
+            } else if head.sequence > last {
+                missing.insert(rest_of(node));
+            }
+        }
+        missing.into_iter().collect()
+    }
+}
+
+/// The trail of a restored cluster's first node, while it is written. All methods block.
+#[derive(Debug)]
+pub struct RestoredTrail {
+    node: NodeId,
+    store: Store,
+    catalog: Catalog,
+    unarchived: u64,
+}
+
+impl RestoredTrail {
+    /// Creates an empty trail in `dir`.
+    ///
+    /// # Errors
+    /// The files cannot be created.
+    pub fn create(dir: &Path, node: NodeId, cluster: Arc<Barrier>) -> io::Result<Self> {
+        let catalog = Catalog::default();
+        let (store, _) = Store::open(dir, node, cluster, LOG_SEGMENT_BYTES, &catalog)?;
+        Ok(Self { node, store, catalog, unarchived: 0 })
+    }
+
+    /// Adds the records of the next chunk.
+    ///
+    /// # Errors
+    /// The chunk is malformed or has records of this node, or the files cannot be written.
+    pub fn add(&mut self, chunk: &Chunk) -> io::Result<()> {
+        let runs = runs(chunk).map_err(io::Error::other)?;
+        if runs.iter().any(|run| run.facts.node == self.node) {
+            return Err(io::Error::other(format!("the backup already has audit records of node {}", self.node)));
+        }
+        self.append(runs.into_iter().map(Copied::Packed))?;
+        for records in retained(chunk).map_err(io::Error::other)? {
+            let mut files = self.store.retained.write().unwrap_or_else(PoisonError::into_inner);
+            files.write(&self.store.terms.barrier, &records)?;
+        }
+        if self.unarchived >= ARCHIVE_RECORDS { self.archive() } else { Ok(()) }
+    }
+
+    /// Starts the node's own chain with `records`, and makes everything durable.
+    ///
+    /// # Errors
+    /// The files cannot be written.
+    pub fn finish(mut self, records: &[Record], now: Timestamp) -> io::Result<()> {
+        self.archive()?;
+        let mut frames = Vec::new();
+        records.iter().for_each(|record| push_record(&mut frames, record));
+        let runs = Run::cut(self.node, Head::new_chain(now, None), &frames);
+        self.append(runs.into_iter().map(|(run, after)| Copied::Run(run, after)))
+    }
+
+    fn append(&mut self, runs: impl Iterator<Item = Copied>) -> io::Result<()> {
+        let mut entries = Vec::new();
+        for (index, run) in (self.store.next()..).zip(runs) {
+            entries.push(run.entry(&self.store.terms.barrier, index));
+            self.catalog.add(Slot::Entry(index), run.facts(), run.after());
+            self.unarchived += run.facts().count;
+        }
+        append_durably(&self.store.log, entries)
+    }
+
+    fn archive(&mut self) -> io::Result<()> {
+        self.unarchived = 0;
+        loop {
+            match self.store.archive(self.node, &self.catalog, self.store.next())? {
+                Archived::Nothing => return Ok(()),
+                Archived::Entries => {}
+                Archived::Damaged(_) => return Err(io::Error::other("restored audit records cannot be read back")),
+            }
+        }
+    }
+}
+
+fn runs(chunk: &Chunk) -> Result<Vec<Packed>, FileError> {
+    let runs = chunk.runs.iter().map(|run| Packed::read(NodeId(run.node), run.first, run.packed.clone()));
+    runs.collect::<Result<_, _>>().map_err(|_| FileError::Malformed)
+}
+
+fn retained(chunk: &Chunk) -> Result<Vec<Records>, FileError> {
+    let bodies = chunk.retained.iter().map(|body| Records::decompress(body));
+    bodies.collect::<Result<_, _>>().map_err(|_| FileError::Malformed)
+}

@@ -1,0 +1,48 @@
+//! The names of one error. A record has a single error code, but a client sees a name that depends on the service.
+
+use types::ErrorCode;
+
+/// Names that differ from the recorded code by more than a suffix, with the services that use them. No service stands
+/// for all, since an unauthenticated request may not name one.
+const ALIASES: &[(&str, &[ErrorCode], &[&str])] = {
+    use ErrorCode::*;
+    &[
+        ("AuthorizationError", &[AccessDenied], &["sns"]),
+        ("ExpiredTokenException", &[ExpiredIdentityToken], &[]),
+        ("InternalError", &[InternalService], &["sns"]),
+        ("InvalidAction", &[UnknownOperation], &[]),
+        ("InvalidClientTokenId", &[UnrecognizedClient], &[]),
+        ("InvalidInput", &[InvalidParameter, InvalidRequest], &["iam", "sts"]),
+        ("InvalidParameter", &[InvalidRequest, InvalidNextToken], &["sns"]),
+        ("InvalidParameterException", &[Validation, InvalidRequest, InvalidNextToken], &["logs"]),
+        ("InvalidParameterValue", &[InvalidParameter, InvalidRequest], &["cloudwatch", "sts"]),
+        ("InvalidParameterValueException", &[InvalidParameter, InvalidRequest], &["cloudwatch"]),
+        ("KMSInternalException", &[InternalService], &["kms"]),
+        ("MalformedInput", &[Serialization], &[]),
+        ("MissingParameter", &[MissingParameter], &["cloudwatch"]),
+        ("ResourceNotFound", &[NotFound], &["cloudwatch"]),
+        ("ServiceFailure", &[InternalService], &["iam", "sts"]),
+        ("SignatureDoesNotMatch", &[InvalidSignature], &[]),
+        ("TopicLimitExceeded", &[LimitExceeded], &["sns"]),
+    ]
+};
+
+/// Returns whether a client may have seen `name` for a request that was recorded with this error code and action.
+pub fn names_error(name: &str, recorded: &str, action: &str) -> bool {
+    let service = action.split_once(':').map_or("", |(service, _)| service);
+    let is_alias = |(alias, codes, services): &(&str, &[ErrorCode], &[&str])| {
+        *alias == name
+            && codes.iter().any(|code| stem(code.aws_name()) == stem(recorded))
+            && (services.is_empty() || services.contains(&service))
+    };
+    stem(name) == stem(recorded) || ALIASES.iter().any(is_alias)
+}
+
+/// Returns a text that all recorded codes for this name contain, if there is one.
+pub(crate) fn common_text(name: &str) -> Option<&str> {
+    ALIASES.iter().all(|(alias, ..)| *alias != name).then(|| stem(name))
+}
+
+fn stem(name: &str) -> &str {
+    ["Exception", "Error", "Fault"].into_iter().find_map(|suffix| name.strip_suffix(suffix)).unwrap_or(name)
+}

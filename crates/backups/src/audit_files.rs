@@ -1,0 +1,179 @@
+//! The files of the audit trail, in the subdirectory or prefix `audit/` of a destination. Their content is opaque here.
+//!
+//! A file is small enough for memory, has a unique name, and never changes.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, ErrorKind, Read, Write};
+use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
+use std::path::Path;
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use crate::directory;
+use crate::error::PlaceError;
+use crate::place::{Place, blocking};
+
+const DIRECTORY: &str = "audit";
+const PART: &str = ".part";
+/// Age at which an unfinished file has no writer any more.
+const ABANDONED_AFTER: Duration = Duration::from_hours(24);
+
+impl Place {
+    /// Returns the size of each audit file by its name.
+    ///
+    /// # Errors
+    /// The destination cannot be listed. One without audit files is no error.
+    pub async fn audit_files(&self) -> Result<BTreeMap<String, u64>, PlaceError> {
+        match self {
+            Self::Directory(root) => {
+                let root = root.clone();
+                blocking(move || list(&root).map_err(PlaceError::file("read", &root.join(DIRECTORY)))).await
+            }
+            Self::Bucket(bucket) => bucket.list_files(&format!("{DIRECTORY}/")).await,
+        }
+    }
+
+    /// Reads an audit file of at most `limit` bytes.
+    ///
+    /// # Errors
+    /// The file cannot be read, or is larger.
+    pub async fn read_audit_file(&self, name: &str, limit: u64) -> Result<Vec<u8>, PlaceError> {
+        let path = Path::new(DIRECTORY).join(name);
+        let file = match self {
+            Self::Directory(root) => directory::open(&root.join(&path)).await?,
+            Self::Bucket(bucket) => bucket.open_file(&format!("{DIRECTORY}/{name}")).await?,
+        };
+        blocking(move || {
+            let mut bytes = Vec::new();
+            let read = file.take(limit.saturating_add(1)).read_to_end(&mut bytes);
+            let too_large = || io::Error::other(format!("it has more than {limit} bytes"));
+            let read = read.and_then(|length| if length as u64 > limit { Err(too_large()) } else { Ok(bytes) });
+            read.map_err(PlaceError::file("read", &path))
+        })
+        .await
+    }
+
+    /// Stores an audit file durably, and reads it back.
+    ///
+    /// # Errors
+    /// The file cannot be written, or the destination returns other bytes.
+    pub async fn put_audit_file(&self, name: &str, bytes: Bytes) -> Result<(), PlaceError> {
+        match self {
+            Self::Directory(root) => {
+                let (root, name, bytes) = (root.clone(), name.to_owned(), bytes.clone());
+                let failed = PlaceError::file("write into", &root.join(DIRECTORY));
+                blocking(move || write(&root, &name, &bytes).map_err(failed)).await?;
+            }
+            Self::Bucket(bucket) => bucket.put_file(&format!("{DIRECTORY}/{name}"), bytes.clone()).await?,
+        }
+        if self.read_audit_file(name, bytes.len() as u64).await? == bytes {
+            return Ok(());
+        }
+        self.delete_audit_file(name).await?;
+        Err(PlaceError::Differs)
+    }
+
+    /// Deletes an audit file.
+    ///
+    /// # Errors
+    /// [`PlaceError`]; see [`PlaceError::is_locked`].
+    pub async fn delete_audit_file(&self, name: &str) -> Result<(), PlaceError> {
+        match self {
+            Self::Directory(root) => directory::delete(&root.join(DIRECTORY).join(name)).await,
+            Self::Bucket(bucket) => bucket.delete_file(&format!("{DIRECTORY}/{name}")).await,
+        }
+    }
+}
+
+fn list(root: &Path) -> io::Result<BTreeMap<String, u64>> {
+    let entries = match fs::read_dir(root.join(DIRECTORY)) {
+        // A missing root is a share that is not mounted.
+        Err(error) if error.kind() == ErrorKind::NotFound => return fs::metadata(root).map(|_| BTreeMap::new()),
+        entries => entries?,
+    };
+    let mut files = BTreeMap::new();
+    for entry in entries {
+        let entry = entry?;
+        match fs::metadata(entry.path()) {
+            // Retention has just deleted it.
+            Err(error) if error.kind() == ErrorKind::NotFound && !entry.path().is_symlink() => {}
+            metadata => _ = files.insert(entry.file_name().to_string_lossy().into_owned(), metadata?.len()),
+        }
+    }
+    Ok(files)
+}
+
+fn write(root: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
+    let (dir, permissions) = (root.join(DIRECTORY), fs::metadata(root)?.permissions());
+    // The files are encrypted, so whoever may use the destination may use them. Nodes can have different user IDs.
+    let mode = permissions.mode() & 0o644 | 0o600;
+    match fs::create_dir(&dir) {
+        Err(error) if error.kind() == ErrorKind::AlreadyExists => remove_abandoned(&dir)?,
+        created => {
+            created?;
+            // Network file systems may have fixed permissions.
+            let _unsupported = fs::set_permissions(&dir, permissions);
+            sync_directory(root)?;
+        }
+    }
+    let part = dir.join(format!("{name}{PART}"));
+    let mut file = OpenOptions::new().write(true).create_new(true).mode(mode).open(&part)?;
+    let _unsupported = file.set_permissions(fs::Permissions::from_mode(mode));
+    let written = file.write_all(bytes).and_then(|()| file.sync_all());
+    // SMB cannot rename an open file.
+    drop(file);
+    if let Err(error) = written.and_then(|()| fs::rename(&part, dir.join(name))) {
+        // The first error is the one to report.
+        let _removed = fs::remove_file(&part);
+        return Err(error);
+    }
+    sync_directory(&dir)
+}
+
+/// Syncs a directory, if its file system supports that.
+fn sync_directory(dir: &Path) -> io::Result<()> {
+    match File::open(dir)?.sync_all() {
+        Err(error) if matches!(error.kind(), ErrorKind::InvalidInput | ErrorKind::Unsupported) => Ok(()),
+        synced => synced,
+    }
+}
+
+/// Removes the unfinished files of writers that were killed.
+fn remove_abandoned(dir: &Path) -> io::Result<()> {
+    for entry in fs::read_dir(dir)? {
+        let entry = entry?;
+        if entry.file_name().to_string_lossy().ends_with(PART) {
+            let is_abandoned = entry.metadata()?.modified()?.elapsed().is_ok_and(|age| age > ABANDONED_AFTER);
+            if is_abandoned && let Err(error) = fs::remove_file(entry.path()) {
+                tracing::warn!(file = %entry.path().display(), %error, "an unfinished audit file cannot be removed");
+            }
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn missing_destination_is_an_error_and_is_not_created() {
+        let root = tempfile::tempdir().unwrap();
+        assert!(Place::Directory(root.path().to_owned()).audit_files().await.unwrap().is_empty());
+        let unmounted = Place::Directory(root.path().join("share"));
+        assert!(unmounted.audit_files().await.is_err());
+        assert!(unmounted.put_audit_file("a", Bytes::from_static(b"abc")).await.is_err());
+        assert!(!root.path().join("share").exists());
+    }
+
+    #[tokio::test]
+    async fn oversized_file_is_rejected() {
+        let root = tempfile::tempdir().unwrap();
+        let place = Place::Directory(root.path().to_owned());
+        place.put_audit_file("a", Bytes::from_static(b"abc")).await.unwrap();
+        assert_eq!(place.audit_files().await.unwrap(), BTreeMap::from([("a".to_owned(), 3)]));
+        assert!(place.read_audit_file("a", 2).await.unwrap_err().with_causes().contains("more than 2 bytes"));
+    }
+}

@@ -1,0 +1,140 @@
+//! Turns the options of `audit lookup` into a search. Each option accepts every name that Conclave shows for a thing.
+
+use std::time::SystemTime;
+
+use client::audit::{Event, LookupAttribute, SearchEventsRequest};
+use proto::to_wire_time;
+use serde_json::Value;
+
+use super::{members, moment};
+use crate::arguments::EventArgs;
+
+/// A search, with the conditions that the server cannot check.
+pub(super) struct Filter {
+    pub(super) request: SearchEventsRequest,
+    /// A caller that is named in full, not by a bare user or session name.
+    caller: Option<String>,
+}
+
+impl Filter {
+    pub(super) fn new(asked: &EventArgs, now: SystemTime) -> Self {
+        // Policies and denials name an operation with its service.
+        let action = asked.event.as_deref().map(|event| event.split_once(':').unwrap_or(("", event)));
+        let service = asked.service.as_deref().or(action.map(|(service, _)| service).filter(|name| !name.is_empty()));
+        let source = service.map(event_source);
+        let caller = asked.user.clone().filter(|user| user.contains([':', '/']));
+        let attributes = [
+            ("EventName", action.map(|(_, name)| name)),
+            ("Username", asked.user.as_deref().and_then(user_name)),
+            ("ResourceName", asked.resource.as_deref()),
+            ("AccessKeyId", asked.access_key.as_deref()),
+            ("EventSource", source.as_deref()),
+        ];
+        let attribute = |(key, value): (&str, Option<&str>)| {
+            Some(LookupAttribute { attribute_key: key.to_owned(), attribute_value: value?.to_owned() })
+        };
+        let request = SearchEventsRequest {
+            lookup_attributes: attributes.into_iter().filter_map(attribute).collect(),
+            start_time: asked.since.and_then(|age| now.checked_sub(age)).map(|from| to_wire_time(moment(from))),
+            error_code: asked.error.clone(),
+            all_accounts: asked.all_accounts,
+            ..SearchEventsRequest::default()
+        };
+        Self { request, caller }
+    }
+
+    /// Returns whether every event that the server finds matches.
+    pub(super) const fn is_exact(&self) -> bool {
+        self.caller.is_none()
+    }
+
+    pub(super) fn matches(&self, event: &Event) -> bool {
+        self.caller.as_deref().is_none_or(|caller| names_caller(caller, &members(event)))
+    }
+}
+
+fn event_source(service: &str) -> String {
+    match service.to_ascii_lowercase().trim_end_matches(".amazonaws.com") {
+        "conclave" | "conclave.internal" => "conclave.internal".to_owned(),
+        "cloudwatch" => "monitoring.amazonaws.com".to_owned(),
+        service => format!("{service}.amazonaws.com"),
+    }
+}
+
+/// Returns the user or session name that the server can search for, if the caller has one.
+fn user_name(caller: &str) -> Option<&str> {
+    let short = match caller.split_once(':') {
+        Some(("arn", _)) => caller.splitn(6, ':').nth(5)?,
+        Some((account, short)) if account.len() == 12 && account.bytes().all(|byte| byte.is_ascii_digit()) => short,
+        _ => caller,
+    };
+    let parts: Vec<&str> = short.split('/').collect();
+    match parts[..] {
+        [name] if !name.contains(':') => Some(name),
+        ["user", .., name] | ["assumed-role", _, name] => Some(name),
+        ["role", _, session] if !caller.starts_with("arn:") => Some(session),
+        _ => None,
+    }
+}
+
+/// Returns whether `caller` is the ARN or the displayed name of an event's caller, or of its role.
+fn names_caller(caller: &str, event: &Value) -> bool {
+    let identity = &event["userIdentity"];
+    let role = &identity["sessionContext"]["sessionIssuer"];
+    let account = identity["accountId"].as_str().unwrap_or_default();
+    let short = caller.strip_prefix(account).and_then(|rest| rest.strip_prefix(':')).unwrap_or(caller);
+    identity["arn"] == caller
+        || role["arn"] == caller
+        || short == audit::caller_name(event)
+        || short.strip_prefix("role/").is_some_and(|name| role["userName"] == name)
+        || short.strip_prefix("user/").is_some_and(|name| identity["type"] == "IAMUser" && identity["userName"] == name)
+        || identity["type"] == "WebIdentityUser" && identity["userName"] == caller
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn caller_is_found_by_every_name_that_is_shown() {
+        let account = "123456789012";
+        let user = json!({"type": "IAMUser", "userName": "anna", "arn": "arn:aws:iam::123456789012:user/team/anna"});
+        let role = json!({"arn": "arn:aws:iam::123456789012:role/apps/ci", "userName": "ci"});
+        let session = json!({
+            "type": "AssumedRole",
+            "arn": "arn:aws:sts::123456789012:assumed-role/ci/anna",
+            "sessionContext": {"sessionIssuer": role},
+        });
+        let root = json!({"type": "Root", "arn": "arn:aws:iam::123456789012:root"});
+        let events = [user, session, root].map(|mut identity| {
+            identity["accountId"] = json!(account);
+            json!({ "userIdentity": identity })
+        });
+        for (caller, event, name) in [
+            ("arn:aws:iam::123456789012:user/team/anna", 0, Some("anna")),
+            ("123456789012:anna", 0, Some("anna")),
+            ("user/anna", 0, Some("anna")),
+            ("role/ci/anna", 1, Some("anna")),
+            ("123456789012:role/ci/anna", 1, Some("anna")),
+            ("arn:aws:sts::123456789012:assumed-role/ci/anna", 1, Some("anna")),
+            ("arn:aws:iam::123456789012:role/apps/ci", 1, None),
+            ("role/ci", 1, None),
+            ("arn:aws:iam::123456789012:root", 2, Some("root")),
+        ] {
+            let found: Vec<usize> = (0..events.len()).filter(|at| names_caller(caller, &events[*at])).collect();
+            assert_eq!((found, user_name(caller)), (vec![event], name), "{caller}");
+        }
+        assert!(!names_caller("999999999999:anna", &events[0]));
+    }
+
+    #[test]
+    fn operation_may_name_its_service() {
+        let asked = EventArgs { event: Some("cloudwatch:DescribeAlarms".to_owned()), ..EventArgs::default() };
+        let attributes = Filter::new(&asked, SystemTime::now()).request.lookup_attributes;
+        let values: Vec<&str> = attributes.iter().map(|attribute| attribute.attribute_value.as_str()).collect();
+        assert_eq!(values, ["DescribeAlarms", "monitoring.amazonaws.com"]);
+        assert_eq!(event_source("conclave.internal"), "conclave.internal");
+    }
+}

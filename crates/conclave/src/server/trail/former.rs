@@ -1,0 +1,68 @@
+//! Takes over the audit records that `--rejoin` has set aside and that the cluster lacks.
+//!
+//! After a restore, a surviving disk holds the only copy of everything that was recorded after the last backup. This
+//! node adds those records to its trail, and the other members copy them from there.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use audit::{NodeTrail, Trail};
+use tokio::task::spawn_blocking;
+use types::NodeId;
+
+use super::FOLDER;
+
+const ASIDE_PREFIX: &str = "aside-";
+
+/// Merges all former trails in the data directory, and logs whether each may be deleted. No other copy may run meanwhile.
+pub(super) async fn merge_all(trail: &Arc<NodeTrail>, members: &BTreeSet<NodeId>) {
+    let Some(data_dir) = trail.dir().parent() else { return };
+    let dirs = match former_trails(data_dir) {
+        Ok(dirs) => dirs,
+        Err(error) => return tracing::error!(%error, "the data directory cannot be searched for former audit trails"),
+    };
+    for dir in dirs {
+        match merge(&dir, trail, members).await {
+            Ok(()) => tracing::info!(dir = %dir.display(), "the former audit trail is merged, and may be deleted"),
+            Err(error) => tracing::error!(
+                dir = %dir.display(),
+                error = format!("{error:#}"),
+                "the former audit trail cannot be merged. Keep it: it may be the only copy of some records"
+            ),
+        }
+    }
+}
+
+fn former_trails(data_dir: &Path) -> io::Result<BTreeSet<PathBuf>> {
+    let mut dirs = BTreeSet::new();
+    for entry in fs::read_dir(data_dir)? {
+        let entry = entry?;
+        let dir = entry.path().join(FOLDER);
+        if entry.file_name().to_string_lossy().starts_with(ASIDE_PREFIX) && dir.try_exists()? {
+            dirs.insert(dir);
+        }
+    }
+    Ok(dirs)
+}
+
+async fn merge(dir: &Path, trail: &Arc<NodeTrail>, members: &BTreeSet<NodeId>) -> anyhow::Result<()> {
+    let (opening, dir) = (trail.clone(), dir.to_owned());
+    let former = Arc::new(spawn_blocking(move || opening.open_former(&dir)).await??);
+    // Running members provide their own records.
+    let running = members.iter().filter(|member| **member != former.node()).copied();
+    let running: Vec<(NodeId, u64)> = running.map(|member| (member, u64::MAX)).collect();
+    loop {
+        let mut known = trail.ends();
+        known.extend(running.iter().copied());
+        let (former, trail) = (former.clone(), trail.clone());
+        let take = move || -> anyhow::Result<_> {
+            let parcels = former.parcels_after(&known, trail.keeps_packed())?;
+            Ok(if parcels.is_empty() { None } else { Some(trail.take(&parcels)?) })
+        };
+        let Some(ticket) = spawn_blocking(take).await?? else { return Ok(()) };
+        ticket.durable().await?;
+    }
+}

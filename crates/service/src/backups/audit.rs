@@ -1,0 +1,261 @@
+//! Copies the audit trail to the destination of the backup schedule. The files are defined in [`audit::backup`].
+//!
+//! The leader has the records of all nodes. It continues the series of the newest manifest, and starts a new series if
+//! that manifest cannot be decrypted or one of its segments is gone.
+
+use std::collections::BTreeMap;
+
+use ::backups::{Place, PlaceError};
+use audit::Trail;
+use audit::backup::{Export, ExportSource, MAX_FILE_BYTES, ManifestName, Position, Series, obsolete};
+use key_service::Barrier;
+use types::Timestamp;
+
+/// Damaged parts of the trail that a failure names.
+const MAX_REPORTED_FAULTS: usize = 3;
+
+/// One copy of the trail.
+pub(super) struct Request<'a> {
+    pub(super) place: &'a Place,
+    pub(super) trail: &'a dyn Trail,
+    /// The barrier terms of the accompanying backup.
+    pub(super) barrier: &'a Barrier,
+    pub(super) position: Position,
+    /// The time that a quorum agrees on. No record expires without it.
+    pub(super) agreed_time: Option<Timestamp>,
+    /// The log index of the oldest backup that is kept, if it is known.
+    pub(super) oldest_backup: Option<u64>,
+}
+
+/// The leader's progress. It saves a download, resumes a failed copy, and outlives the retirement of a barrier term.
+#[derive(Debug, Default)]
+pub(super) struct AuditCopier {
+    /// The series, with the manifest that was the newest in the destination when it was last changed.
+    current: Option<(Option<ManifestName>, Series)>,
+}
+
+impl AuditCopier {
+    /// Stores the new records and a manifest, and then deletes obsolete files.
+    ///
+    /// # Errors
+    /// The reason why records were not copied, or why old files remain.
+    pub(super) async fn copy(&mut self, request: Request<'_>) -> Result<(), String> {
+        let Request { place, trail, barrier, position, agreed_time, oldest_backup } = request;
+        let source = trail.export().await.map_err(|reason| format!("the leader cannot read it: {reason}"))?;
+        let files = place.audit_files().await.map_err(|error| error.with_causes())?;
+        let manifests = ManifestName::all_in(files.keys(), barrier.cluster());
+        let newest = manifests.into_iter().find(|name| name.is_of(position.epoch, position.lineage));
+        let series = self.resume(place, barrier, newest).await.map_err(|error| error.with_causes())?;
+        let series = series.filter(|series| can_continue(series, &files, &source));
+        let export = Export::new(source, series.unwrap_or_else(|| Series::new(barrier)));
+
+        let (export, stored) = store_segments(place, export).await?;
+        let (series, faults) = export.finish();
+        let (base, series) = self.current.insert((newest, series));
+        stored?;
+        if let Some(now) = agreed_time {
+            series.expire(now);
+        }
+        let (name, manifest) = series.manifest(barrier, &position);
+        if newest != Some(name) {
+            place.put_audit_file(&manifest.name, manifest.bytes).await.map_err(|error| error.with_causes())?;
+        }
+        *base = Some(name);
+        delete(place, obsolete(&files, series, name, oldest_backup)).await?;
+        match faults.len() {
+            0 => Ok(()),
+            count => {
+                Err(format!("{}. Run `conclave audit verify`", faults[..count.min(MAX_REPORTED_FAULTS)].join("; ")))
+            }
+        }
+    }
+
+    async fn resume(
+        &mut self,
+        place: &Place,
+        barrier: &Barrier,
+        newest: Option<ManifestName>,
+    ) -> Result<Option<Series>, PlaceError> {
+        if let Some((_, series)) = self.current.take().filter(|(base, _)| *base == newest) {
+            return Ok(Some(series));
+        }
+        let Some(name) = newest else { return Ok(None) };
+        let file = place.read_audit_file(&name.to_string(), MAX_FILE_BYTES).await?;
+        let series = Series::open(barrier, name, &file).inspect_err(|error| {
+            let error = error as &dyn std::error::Error;
+            tracing::warn!(%name, error, "the audit manifest is unusable, so the whole trail is copied again");
+        });
+        Ok(series.ok())
+    }
+}
+
+fn can_continue(series: &Series, files: &BTreeMap<String, u64>, source: &ExportSource) -> bool {
+    let lost = series.segments().find(|segment| files.get(&segment.name) != Some(&segment.bytes));
+    if let Some(segment) = &lost {
+        tracing::warn!(
+            name = segment.name,
+            "an audit segment is missing or truncated, so the whole trail is copied again"
+        );
+    }
+    lost.is_none() && !source.is_outgrown_by(series)
+}
+
+/// Stores segments until the rest fits into the manifest. The export is also returned after a failure.
+async fn store_segments(place: &Place, mut export: Export) -> Result<(Export, Result<(), String>), String> {
+    loop {
+        let read = tasks::blocking(move || {
+            let next = export.next_segment();
+            (export, next)
+        });
+        let next;
+        (export, next) = read.await.map_err(|error| error.to_string())?;
+        let segment = match next {
+            Ok(Some(segment)) => segment,
+            Ok(None) => return Ok((export, Ok(()))),
+            Err(error) => return Ok((export, Err(format!("the leader cannot read it: {error}")))),
+        };
+        if let Err(error) = place.put_audit_file(&segment.name, segment.bytes).await {
+            return Ok((export, Err(error.with_causes())));
+        }
+        export.segment_stored();
+    }
+}
+
+async fn delete(place: &Place, names: Vec<String>) -> Result<(), String> {
+    for name in names {
+        match place.delete_audit_file(&name).await {
+            Ok(()) => {}
+            // A manifest that remains needs its segments, and later files are locked for longer.
+            Err(error) if error.is_locked() => {
+                tracing::info!(name, "obsolete audit files remain: the store does not allow their deletion");
+                break;
+            }
+            Err(error) => return Err(format!("obsolete files cannot be deleted: {}", error.with_causes())),
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+    use std::sync::Arc;
+
+    use audit::backup::Inventory;
+    use audit::{Kind, NodeTrail, Record, TrailOptions};
+    use tempfile::TempDir;
+    use types::{ClusterId, NodeId};
+
+    use super::*;
+
+    const NOW: Timestamp = Timestamp::from_millis(1_700_000_000_000);
+    /// Records of 1 KiB of noise that fill a segment.
+    const BATCH: u64 = 400;
+
+    struct Leader {
+        trail: NodeTrail,
+        barrier: Arc<Barrier>,
+        place: Place,
+        dir: TempDir,
+        copier: AuditCopier,
+        index: u64,
+    }
+
+    impl Leader {
+        fn new() -> Self {
+            let (dir, barrier) = (tempfile::tempdir().unwrap(), Arc::new(Barrier::ephemeral(ClusterId([7; 16]))));
+            let options = TrailOptions {
+                segment_bytes: 1 << 20,
+                log_bytes: u64::MAX,
+                archive_bytes: u64::MAX,
+                days: 90,
+                region: String::new(),
+                now: || NOW,
+            };
+            let trail = NodeTrail::open(dir.path().join("node"), NodeId(1), barrier.clone(), options).unwrap();
+            let place = Place::Directory(dir.path().to_owned());
+            Self { trail, barrier, place, dir, copier: AuditCopier::default(), index: 0 }
+        }
+
+        async fn copy(&mut self, records: u64, agreed_time: Timestamp) -> Result<(), String> {
+            for _ in 0..records {
+                let noise = key_service::random::<1_024>().iter().map(|byte| char::from(b' ' + byte % 94)).collect();
+                let record = Record::new(NOW, Kind::Call, "secretsmanager:GetSecretValue".to_owned());
+                drop(self.trail.add(Record { user_agent: Some(noise), ..record }));
+            }
+            self.index += 1;
+            let position = Position { epoch: 1, lineage: [7; 16], index: self.index, at: NOW };
+            let Self { place, trail, barrier, copier, .. } = self;
+            let agreed_time = Some(agreed_time);
+            copier.copy(Request { place, trail, barrier, position, agreed_time, oldest_backup: None }).await
+        }
+
+        async fn segments(&self) -> Vec<String> {
+            self.place.audit_files().await.unwrap().into_keys().filter(|name| name.ends_with(".segment")).collect()
+        }
+
+        /// Counts the records that a restore would find.
+        async fn records(&self) -> u64 {
+            let read = async |name: &str| self.place.read_audit_file(name, MAX_FILE_BYTES).await.unwrap();
+            let name = ManifestName::all_in(self.place.audit_files().await.unwrap().keys(), self.barrier.cluster())[0];
+            let series = Series::open(&self.barrier, name, &read(&name.to_string()).await).unwrap();
+            let mut inventory = Inventory::default();
+            for segment in series.segments() {
+                inventory.add(&series.open_segment(&segment, &read(&segment.name).await).unwrap()).unwrap();
+            }
+            inventory.add(series.tail()).unwrap();
+            inventory.records()
+        }
+
+        fn retire_term(&self) {
+            self.barrier.adopt(&self.barrier.with_new_term());
+            self.barrier.retire_before(self.barrier.active_term());
+        }
+    }
+
+    #[tokio::test]
+    async fn segments_are_written_once_across_leaders_and_retired_terms() {
+        let mut leader = Leader::new();
+        leader.copy(BATCH, NOW).await.unwrap();
+        let first = leader.segments().await;
+        assert_eq!(first.len(), 1);
+        leader.retire_term();
+        for _ in 0..5 {
+            leader.copy(1, NOW).await.unwrap();
+            leader.copier = AuditCopier::default();
+        }
+        assert_eq!((leader.segments().await, leader.records().await), (first, BATCH + 5));
+        assert_eq!(
+            leader.place.audit_files().await.unwrap().len(),
+            5,
+            "one manifest of the old term, three of the new"
+        );
+
+        // A new leader cannot decrypt the manifest, and starts over.
+        leader.retire_term();
+        leader.copy(0, NOW).await.unwrap();
+        assert_eq!(leader.records().await, BATCH + 5);
+    }
+
+    #[tokio::test]
+    async fn lost_segment_is_copied_again_and_expired_one_is_deleted() {
+        let mut leader = Leader::new();
+        leader.copy(BATCH, NOW).await.unwrap();
+        leader.place.delete_audit_file(&leader.segments().await[0]).await.unwrap();
+        leader.copy(0, NOW).await.unwrap();
+        assert_eq!(leader.records().await, BATCH);
+        leader.copy(0, NOW.plus_days(91)).await.unwrap();
+        assert!(leader.segments().await.is_empty());
+    }
+
+    #[tokio::test]
+    async fn failed_copy_is_reported_and_made_up_for() {
+        let mut leader = Leader::new();
+        let obstacle = leader.dir.path().join("audit");
+        fs::write(&obstacle, "").unwrap();
+        assert!(leader.copy(3, NOW).await.unwrap_err().contains("Not a directory"));
+        fs::remove_file(obstacle).unwrap();
+        leader.copy(1, NOW).await.unwrap();
+        assert_eq!(leader.records().await, 4);
+    }
+}
