@@ -15,6 +15,8 @@ use crate::table::Stored;
 
 /// The level that came with schedules of backups.
 const SINCE: Level = Level(2);
+/// The first level whose nodes all parse extended cron expressions.
+const EXTENDED_CRON_SINCE: Level = Level(3);
 
 /// The schedule of backups.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,6 +48,15 @@ pub struct BackupTerms {
     pub every_seconds: Option<u64>,
     /// Time for which backups are kept.
     pub keep_seconds: u64,
+    /// True if `full` is a cron expression that rotation schedules do not allow. A leader of level 2 could not parse
+    /// it, and would silently stop making backups.
+    pub extended_cron: bool,
+}
+
+impl BackupTerms {
+    const fn level(&self) -> Level {
+        if self.extended_cron { EXTENDED_CRON_SINCE } else { SINCE }
+    }
 }
 
 /// The progress of the schedule: what was made, and what has failed.
@@ -105,6 +116,12 @@ pub struct SetBackupSchedule {
     pub terms: Option<BackupTerms>,
 }
 
+impl SetBackupSchedule {
+    pub(crate) fn level(&self) -> Level {
+        self.terms.as_ref().map_or(SINCE, BackupTerms::level)
+    }
+}
+
 /// Notes what has become of a schedule.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NoteBackup {
@@ -154,7 +171,7 @@ impl Stored for BackupSchedule {
     fn key(&self) {}
 
     fn level(&self) -> Level {
-        SINCE
+        self.terms.level()
     }
 }
 

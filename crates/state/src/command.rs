@@ -266,7 +266,7 @@ commands! {
         /// The end of the hold that follows a founding.
         Resume from 2: |state, _, command| state.end_hold(&command);
         /// Another schedule of backups, or the end of it.
-        SetBackupSchedule from 2: |state, by, command| state.set_backup_schedule(by.index, command);
+        SetBackupSchedule from level: |state, by, command| state.set_backup_schedule(by.index, command);
         /// The result of a backup.
         NoteBackup from 2: |state, _, command| state.note_backup(command);
         /// Changes of alarms.

@@ -27,6 +27,10 @@ use crate::table::{Check, Stored, Table, ensure};
 const INDEXES_OF_A_LIFE: u64 = 1 << 40;
 /// The level that came with foundings.
 const SINCE: Level = Level(2);
+/// The first level that stores [`Founding::ancestors`].
+const ANCESTORS_SINCE: Level = Level(3);
+/// Maximum length of [`Founding::ancestors`]. The oldest ones are dropped.
+const MAX_ANCESTORS: usize = 1_000;
 
 /// One life of a cluster, by an id that was drawn at its founding.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -53,6 +57,17 @@ pub struct Founding {
     pub held: bool,
     /// Members of the life before, which are told that it has ended.
     pub former: Vec<FormerMember>,
+    /// The epochs before the parent, the most recent first. Incomplete if the cluster has been at level 2 since.
+    pub ancestors: Vec<Ancestor>,
+}
+
+/// An earlier epoch that a state descends from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Ancestor {
+    /// Absent for the first epoch.
+    pub lineage: Option<Lineage>,
+    /// The log index of the backup that was restored. Later entries of that epoch were lost.
+    pub index: u64,
 }
 
 /// A member of an earlier life.
@@ -116,10 +131,33 @@ impl State {
         self.founding.as_ref().is_some_and(|founding| founding.held)
     }
 
-    /// Returns whether the state came out of the one at a log index of a life. The life before this one counts too.
-    pub fn descends_from(&self, lineage: Option<Lineage>, index: u64) -> bool {
-        let is_parent = |founding: &Arc<Founding>| founding.parent == lineage && index <= founding.parent_index;
-        self.lineage() == lineage || self.founding.as_ref().is_some_and(is_parent)
+    /// Returns whether this state descends from the state at `index` of `lineage`, across any number of restores.
+    /// Returns `None` if the recorded ancestry does not reach back far enough to decide.
+    pub fn descends_from(&self, lineage: Option<Lineage>, index: u64) -> Option<bool> {
+        if self.lineage() == lineage {
+            return Some(true);
+        }
+        if let Some(ancestor) = self.ancestry().find(|ancestor| ancestor.lineage == lineage) {
+            return Some(index <= ancestor.index);
+        }
+        let reaches_first_epoch = self.ancestry().last().is_none_or(|oldest| oldest.lineage.is_none());
+        reaches_first_epoch.then_some(false)
+    }
+
+    /// The parent epoch and its ancestors, the most recent first.
+    fn ancestry(&self) -> impl Iterator<Item = Ancestor> {
+        self.founding.iter().flat_map(|founding| {
+            let parent = Ancestor { lineage: founding.parent, index: founding.parent_index };
+            std::iter::once(parent).chain(founding.ancestors.iter().copied())
+        })
+    }
+
+    /// Drops the ancestors if `level` cannot store them.
+    pub(crate) fn downgrade_founding(&mut self, level: Level) {
+        let is_affected = |founding: &Founding| level < ANCESTORS_SINCE && !founding.ancestors.is_empty();
+        if let Some(founding) = self.founding.as_mut().filter(|founding| is_affected(founding)) {
+            Arc::make_mut(founding).ancestors.clear();
+        }
     }
 
     /// Makes the state that a new life begins with, at the log index of its [`Founding`]. `None` for a state without a
@@ -142,8 +180,10 @@ impl State {
             Arc::new(Keyring { revision, sealed, terms, at: self.time, index, retired_at })
         });
         let (parent, parent_index) = (self.lineage(), from_index);
-        let founding = Founding { epoch, lineage, index, parent, parent_index, at, held: true, former };
+        let ancestors = self.ancestry().take(MAX_ANCESTORS).collect();
+        let founding = Founding { epoch, lineage, index, parent, parent_index, at, held: true, former, ancestors };
         self.founding = Some(Arc::new(founding));
+        self.downgrade_founding(self.level());
         Some(self)
     }
 

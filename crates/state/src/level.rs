@@ -256,6 +256,7 @@ impl State {
             // Outcomes may have forms that the lower level lacks.
             self.proposals.forget_all();
             self.downgrade_credentials(to);
+            self.downgrade_founding(to);
         }
         if to == Level::FIRST {
             self.forget_certificates();

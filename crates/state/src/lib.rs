@@ -125,7 +125,7 @@ pub use credential::{CredentialKind, Parent, Revocation};
 pub use date_order::{DateOrder, DateOrdering, DatedPlace, SecretDate};
 pub use ended::Ended;
 pub use forget::Forget;
-pub use founding::{FormerMember, Found, Founding, Lineage, Resume};
+pub use founding::{Ancestor, FormerMember, Found, Founding, Lineage, Resume};
 pub use history::{BeginHistory, GoneSecret, History};
 pub use identity::RevokedCredential;
 pub use identity::{

@@ -24,6 +24,7 @@ fn terms(to: &str) -> BackupTerms {
         full: None,
         every_seconds: Some(300),
         keep_seconds: 86_400,
+        extended_cron: false,
     }
 }
 
@@ -71,4 +72,20 @@ fn the_first_level_has_no_schedule_and_is_not_taken_back_while_there_is_one() {
     assert!(matches!(refused, Refusal::Api(error) if error.message.contains("backup schedule")));
     set(&mut node, None);
     assert_eq!(node.run(Command::SetLevel(fall)), Ok(Applied::BootNoted));
+}
+
+#[test]
+fn extended_cron_expression_needs_level_3() {
+    let extended = || Some(BackupTerms { full: Some("30 2 * * *".into()), extended_cron: true, ..terms("/backup") });
+    let mut node = node();
+    let refused = node.run(Command::SetBackupSchedule(SetBackupSchedule { terms: extended() })).unwrap_err();
+    assert!(matches!(refused, Refusal::Api(error) if error.message.contains("needs level 3")));
+
+    node.run(Command::SetLevel(SetLevel { from: Level(2), to: Level(3), held: false })).unwrap();
+    set(&mut node, extended());
+    let downgrade = SetLevel { from: Level(3), to: Level(2), held: true };
+    let refused = node.run(Command::SetLevel(downgrade)).unwrap_err();
+    assert!(matches!(refused, Refusal::Api(error) if error.message.contains("backup schedule")));
+    set(&mut node, Some(terms("/backup")));
+    assert_eq!(node.run(Command::SetLevel(downgrade)), Ok(Applied::BootNoted));
 }

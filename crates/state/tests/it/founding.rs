@@ -6,7 +6,7 @@ use state::{
     BeginHistory, Boots, ChangeRotation, Command, DataId, DeleteMode, Ended, FormerMember, Found, IdentityChange,
     KeyChange, KeyVersion, Level, Lineage, Owner, Purge, PurgeKeys, PutResourcePolicy, Refusal, RegisterBoot, Resealed,
     Resume, RewrapDataKeys, RotateSecret, RotationChange, RotationKind, RotationRules, RotationSchedule, SecretUid,
-    State,
+    SetLevel, State,
 };
 use types::{NodeId, RotationStep, Timestamp};
 
@@ -230,15 +230,37 @@ fn past_rotations_go_back_with_their_secrets() {
     assert_eq!(counts(&node.state.with_secrets_of(&saved).unwrap()), [1, 1, 0]);
 }
 
+/// Restores three times at `level`, each time from the fifth entry of the previous epoch.
+fn restored_three_times(level: Level) -> State {
+    (1..=3).fold(Node::new().state, |state, lineage| {
+        let from_index = u64::from(lineage - 1) * A_LIFE + 5;
+        state.found(Found { from_index, level, ..found(lineage) }).unwrap()
+    })
+}
+
 #[test]
-fn a_state_descends_from_its_own_life_and_from_the_saved_part_of_the_one_before() {
-    let state = Node::new().state;
-    assert!(state.descends_from(None, 9) && !state.descends_from(Some(Lineage([1; 16])), 0));
-    let one = state.found(Found { from_index: 5, ..found(1) }).unwrap();
-    assert!(one.descends_from(None, 5) && !one.descends_from(None, 6));
-    assert!(one.descends_from(Some(Lineage([1; 16])), u64::MAX));
-    let two = one.found(Found { from_index: A_LIFE + 5, ..found(2) }).unwrap();
-    assert!(two.descends_from(Some(Lineage([1; 16])), A_LIFE + 5) && !two.descends_from(None, 5));
+fn ancestry_spans_all_restores() {
+    let lineage = |id| Some(Lineage([id; 16]));
+    let first = Node::new().state;
+    assert_eq!((first.descends_from(None, 9), first.descends_from(lineage(1), 0)), (Some(true), Some(false)));
+    let state = restored_three_times(Level(3));
+    for (lineage, last) in [(None, 5), (lineage(1), A_LIFE + 5), (lineage(2), 2 * A_LIFE + 5)] {
+        assert_eq!(state.descends_from(lineage, last), Some(true));
+        assert_eq!(state.descends_from(lineage, last + 1), Some(false));
+    }
+    assert_eq!(state.descends_from(lineage(3), u64::MAX), Some(true));
+    assert_eq!(state.descends_from(lineage(9), 0), Some(false));
+}
+
+#[test]
+fn level_2_knows_only_the_parent_epoch() {
+    let mut downgraded = begun(restored_three_times(Level(3)), START);
+    downgraded.run(Command::SetLevel(SetLevel { from: Level(3), to: Level(2), held: true })).unwrap();
+    for state in [restored_three_times(Level(2)), downgraded.state] {
+        assert!(state.founding().unwrap().ancestors.is_empty());
+        assert_eq!(state.descends_from(Some(Lineage([2; 16])), 2 * A_LIFE), Some(true));
+        assert_eq!(state.descends_from(None, 5), None);
+    }
 }
 
 #[test]

@@ -22,6 +22,7 @@ fn the_schedule_of_backups_is_the_recorded_one() {
         full: Some("cron(0 2 * * ? *)".into()),
         every_seconds: Some(300),
         keep_seconds: 2_592_000,
+        extended_cron: false,
     };
     let progress = BackupProgress {
         last: Some(MadeBackup { name: "golden.backup".into(), index: 300, at: at(1), secrets: 7, bytes: 4_096 }),
@@ -34,7 +35,9 @@ fn the_schedule_of_backups_is_the_recorded_one() {
             opens_with: "keyfile 9f3a".into(),
         }],
     };
+    let extended = BackupTerms { full: Some("30 2 * * *".into()), extended_cron: true, ..terms.clone() };
     for (name, command) in [
+        ("set-extended-cron", Command::SetBackupSchedule(SetBackupSchedule { terms: Some(extended) })),
         ("set-backup-schedule", Command::SetBackupSchedule(SetBackupSchedule { terms: Some(terms.clone()) })),
         ("end-backup-schedule", Command::SetBackupSchedule(SetBackupSchedule { terms: None })),
         ("note-backup", Command::NoteBackup(NoteBackup { since: 199, progress: progress.clone() })),

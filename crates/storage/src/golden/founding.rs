@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use state::{Command, FormerMember, Founding, Lineage, Record, RecordKey, RecordKind, Resume};
+use state::{Ancestor, Command, FormerMember, Founding, Lineage, Record, RecordKey, RecordKind, Resume};
 use types::NodeId;
 
 use super::{Golden, at, envelope_of};
@@ -29,6 +29,7 @@ fn foundings_are_the_recorded_ones() {
         at: at(3),
         held: true,
         former: vec![former(1, "node1.example.com:7400"), former(2, "node2.example.com:7400")],
+        ancestors: Vec::new(),
     };
     let again = Founding {
         epoch: 3,
@@ -39,9 +40,14 @@ fn foundings_are_the_recorded_ones() {
         at: at(3),
         held: false,
         former: Vec::new(),
+        ancestors: Vec::new(),
     };
+    let ancestors = vec![Ancestor { lineage: Some(FIRST), index: 7 }, Ancestor { lineage: None, index: 3 }];
+    let with_ancestors = Founding { ancestors, ..again.clone() };
     let key = RecordKey { kind: RecordKind::Founding, id: 0, part: 0 };
-    for (name, founding) in [("founding-held", held), ("founding-of-a-founded-one", again)] {
+    for (name, founding) in
+        [("founding-held", held), ("founding-of-a-founded-one", again), ("founding-with-ancestors", with_ancestors)]
+    {
         let record = Record::Founding(Arc::new(founding));
         golden.check(name, &encode_record(&record));
         assert_eq!(decode_record(key, golden.bytes(name)), Ok(record), "{name}");

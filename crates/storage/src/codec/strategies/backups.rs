@@ -18,16 +18,19 @@ fn some_text() -> impl Strategy<Value = Arc<str>> {
 
 fn terms() -> impl Strategy<Value = BackupTerms> {
     let texts = (some_text(), text(), text(), text(), text());
-    (texts, option::of(arn()), any::<(Option<u64>, u64)>()).prop_map(
-        |((to, endpoint, region, authorities, full), credentials, (every_seconds, keep_seconds))| BackupTerms {
-            to,
-            endpoint,
-            region,
-            authorities,
-            credentials,
-            full,
-            every_seconds,
-            keep_seconds,
+    (texts, option::of(arn()), any::<(Option<u64>, u64, bool)>()).prop_map(
+        |((to, endpoint, region, authorities, full), credentials, (every_seconds, keep_seconds, extended_cron))| {
+            BackupTerms {
+                to,
+                endpoint,
+                region,
+                authorities,
+                credentials,
+                full,
+                every_seconds,
+                keep_seconds,
+                extended_cron,
+            }
         },
     )
 }

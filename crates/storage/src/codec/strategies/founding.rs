@@ -5,7 +5,7 @@ use std::sync::Arc;
 use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::*;
-use state::{Command, FormerMember, Founding, Lineage, Record, RecordKey, RecordKind, Resume};
+use state::{Ancestor, Command, FormerMember, Founding, Lineage, Record, RecordKey, RecordKind, Resume};
 use types::NodeId;
 
 use super::timestamp;
@@ -19,10 +19,11 @@ pub(super) fn record() -> impl Strategy<Value = (RecordKey, Record)> {
     let lineage = || any::<[u8; 16]>().prop_map(Lineage);
     let former = (any::<u64>(), "\\PC{0,30}")
         .prop_map(|(node, address)| FormerMember { node: NodeId(node), peer_address: address.into() });
-    let lives = (lineage(), option::of(lineage()), any::<(u64, u64, u64)>());
+    let ancestor = (option::of(lineage()), any::<u64>()).prop_map(|(lineage, index)| Ancestor { lineage, index });
+    let lives = (lineage(), option::of(lineage()), vec(ancestor, 0..3), any::<(u64, u64, u64)>());
     (lives, timestamp(), any::<bool>(), vec(former, 0..3)).prop_map(move |(lives, at, held, former)| {
-        let (lineage, parent, (epoch, index, parent_index)) = lives;
-        let founding = Founding { epoch, lineage, index, parent, parent_index, at, held, former };
+        let (lineage, parent, ancestors, (epoch, index, parent_index)) = lives;
+        let founding = Founding { epoch, lineage, index, parent, parent_index, at, held, former, ancestors };
         (key, Record::Founding(Arc::new(founding)))
     })
 }
