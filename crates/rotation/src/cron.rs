@@ -1,10 +1,13 @@
 //! `cron()` as Secrets Manager has it: full hours, no choice of years, and `L`, `#` and names of days.
 
+mod timetable;
+
 use std::ops::RangeInclusive;
 
 use jiff::Span;
 use jiff::civil::Date;
 
+pub use self::timetable::{InvalidTimetable, Timetable};
 use crate::schedule::{Invalid, number};
 
 /// After that many years the calendar is the same again.
@@ -70,6 +73,18 @@ impl Set {
     }
 }
 
+impl Days {
+    fn contains(&self, date: Date) -> bool {
+        let (day, length) = (unsigned(date.day()), unsigned(date.days_in_month()));
+        let of_week = unsigned(date.weekday().to_sunday_one_offset());
+        self.of_month.contains(day)
+            || (self.last_of_month && day == length)
+            || self.of_week.contains(of_week)
+            || (self.last_of_week.contains(of_week) && day + 7 > length)
+            || self.nth_of_week.contains(of_week * 8 + day.div_ceil(7))
+    }
+}
+
 impl Cron {
     /// Reads the six fields.
     ///
@@ -116,15 +131,7 @@ impl Cron {
     }
 
     pub(crate) fn matches(&self, Day(date): Day) -> bool {
-        let (day, length) = (unsigned(date.day()), unsigned(date.days_in_month()));
-        let of_week = unsigned(date.weekday().to_sunday_one_offset());
-        let Days { of_month, last_of_month, of_week: all_of_week, last_of_week, nth_of_week } = &self.days;
-        self.months.contains(unsigned(date.month()))
-            && (of_month.contains(day)
-                || (*last_of_month && day == length)
-                || all_of_week.contains(of_week)
-                || (last_of_week.contains(of_week) && day + 7 > length)
-                || nth_of_week.contains(of_week * 8 + day.div_ceil(7)))
+        self.months.contains(unsigned(date.month())) && self.days.contains(date)
     }
 
     /// The first day from `from` on that matches, both counted from 1970-01-01.

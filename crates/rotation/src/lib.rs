@@ -8,6 +8,8 @@
 //! A [`Planner`] knows all secrets that rotate and says which of them to take up now: none before its window, no more
 //! at once than allowed, and not all of them in the first second. [`Retries`] say when a failed step is tried again.
 //!
+//! A [`Timetable`] is a cron expression without the limits of Secrets Manager. Backup schedules use it.
+//!
 //! What is deliberately not here: a clock (the moment is an argument), the progress of a secret's rotation (`state`),
 //! the choice of the rotator (`service`), and the steps themselves (`rotators`, behind the port).
 
@@ -18,6 +20,7 @@ mod plan;
 mod port;
 mod schedule;
 
+pub use cron::{InvalidTimetable, Timetable};
 pub use plan::{Bounds, Entry, Planner, Progress, Retries, Task, Turn};
 pub use port::{Answering, Failure, Invocation, Rotator, Step, Store, Which};
 pub use schedule::{Invalid, Schedule, Window};
