@@ -32,6 +32,9 @@ const LOOKS: u32 = 36;
 /// Time for a report to be applied; the next look makes it again.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// Interval at which a starting node checks whether it can send its first report.
+const FIRST_REPORT_POLL: Duration = Duration::from_millis(20);
+
 const ROTATE: &str = "`conclave cluster authority rotate` makes the next one";
 const ADD: &str = "give the cluster the next one with `conclave cluster client-ca add`";
 
@@ -248,9 +251,24 @@ impl Keeper {
 
 /// Has the client port let go of clients as soon as the state says so, for as long as the replica runs.
 pub(super) async fn heed(keeper: Arc<Mutex<Keeper>>, mut changes: AccessChanges) {
+    tokio::spawn(tokio::time::timeout(LOOK_EVERY, report_early(keeper.clone())));
     while changes.next().await.is_some() {
         // The next look tells of a failure.
         let _told_later = keeper.lock().await.trust_clients();
+    }
+}
+
+/// Sends the node's first report without waiting for the first periodic check. Until a node has reported, backups lack
+/// the client CA, and cannot be restored without a copy of it.
+async fn report_early(keeper: Arc<Mutex<Keeper>>) {
+    let Some(replica) = keeper.lock().await.replica.clone() else { return };
+    while !is_in_cluster(&replica) || replica.local_state().state.cluster().is_none() {
+        tokio::time::sleep(FIRST_REPORT_POLL).await;
+    }
+    if replica.local_state().state.certificates_of(replica.id()).is_none()
+        && let Err(error) = keeper.lock().await.report(&replica, SystemTime::now()).await
+    {
+        tracing::debug!("the first certificate report failed and will be retried: {error:#}");
     }
 }
 
