@@ -1,5 +1,6 @@
 //! Mistakes and damage that an operator meets: each has a clear answer, and nothing is changed.
 
+mod progress;
 mod terminal;
 
 use std::collections::BTreeSet;

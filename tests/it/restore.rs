@@ -11,7 +11,8 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde_json::Value;
 use tempfile::TempDir;
-use testkit::{Cluster, PATIENCE, SignedClient, until};
+use testkit::store::{BUCKET, PROFILE};
+use testkit::{Cluster, PATIENCE, SignedClient, StoreServer, until};
 
 use self::node::Restored;
 use crate::backup::files;
@@ -217,7 +218,7 @@ async fn an_increment_brings_back_what_came_after_its_full_backup() {
     run(&["secret", "create", NAME], "one");
     run(&["secret", "create", "restore/gone"], "one");
     // The next full backup is on a leap day.
-    let schedule = ["backup", "schedule", "set", "--full", "cron(0 2 29 2 ? *)", "--every", "1m", "--to"];
+    let schedule = ["backup", "schedule", "set", "--full", "cron(30 2 29 2 ? *)", "--every", "1m", "--to"];
     cluster.conclave(schedule).args([place.path()]).run().unwrap().success().unwrap();
     let made = |is_increment: bool| {
         until("a scheduled backup", SHORTEST_INTERVAL + PATIENCE, || {
@@ -243,13 +244,14 @@ async fn an_increment_brings_back_what_came_after_its_full_backup() {
     let check = cluster.conclave(["backup", "check", "--keyfile"]).args([&node.keyfile(), &increment]);
     let said = check.run().unwrap().success().unwrap();
     assert!(said.contains(&format!("digest right; {} secrets", LARGE + 1)), "{said}");
-    let aside = place.path().join("aside");
+    let aside = place.path().join("aside/full");
+    fs::create_dir(place.path().join("aside")).unwrap();
     fs::rename(&full, &aside).unwrap();
     for refused in [check.run().unwrap(), node.restore(place.path(), &node.keyfile()).run().unwrap()] {
         let needs = format!("needs {} beside it", full.file_name().unwrap().display());
         assert!(refused.code == Some(1) && refused.stderr.contains(&needs), "{refused:?}");
     }
-    fs::rename(&aside, &full).unwrap();
+    fs::rename(&aside, place.path().join("renamed")).unwrap();
     node.restore(place.path(), &node.keyfile()).run().unwrap().success().unwrap();
     node.start();
     assert_eq!(get(&node, NAME), "two");
@@ -283,8 +285,13 @@ async fn a_clone_leaves_its_cluster_alone_and_one_secret_comes_back_by_itself() 
     assert!(run(&["secret", "describe", NAME], "").contains("the main one"));
 
     let mut clone = Restored::new(&cluster);
-    let beside = clone.restore(&file, &clone.keyfile()).run().unwrap();
-    assert!(beside.code == Some(1) && beside.stderr.contains("still serves"), "{beside:?}");
+    for options in [&[][..], &["--check"]] {
+        let beside = clone.restore(&file, &clone.keyfile()).args(options).run().unwrap();
+        assert!(beside.code == Some(1) && beside.stderr.contains("still serves"), "{beside:?}");
+    }
+    let check = cluster.conclave(["restore", "--check", "--keyfile"]).args([&clone.keyfile(), &file]);
+    let checked = check.run().unwrap().success().unwrap();
+    assert!(checked.contains("blocked") && checked.contains("still serves"), "{checked}");
     let rehearsed = clone.restore(&file, &clone.keyfile()).args(["--rehearse"]).run().unwrap().success().unwrap();
     assert!(rehearsed.contains("one was read") && !clone.directories()[0].exists(), "{rehearsed}");
     clone.restore(&file, &clone.keyfile()).args(["--as-new-cluster"]).run().unwrap().success().unwrap();
@@ -295,4 +302,52 @@ async fn a_clone_leaves_its_cluster_alone_and_one_secret_comes_back_by_itself() 
     assert_eq!((&status(&clone)["backups"], own["backups"].is_object()), (&Value::Null, true));
     let refused = clone.signed().sts("GetCallerIdentity", &[]).await.unwrap();
     assert!(!refused.status.is_success(), "an access key works in the clone");
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn new_provider_triggers_a_backup_that_it_opens() {
+    let cluster = Cluster::start(1).unwrap();
+    let place = TempDir::with_prefix("conclave-backups-").unwrap();
+    let schedule = ["backup", "schedule", "set", "--every", "12h", "--to"];
+    cluster.conclave(schedule).args([place.path()]).run().unwrap().success().unwrap();
+    let show = || cluster.conclave(["backup", "schedule", "show", "--output", "json"]).run()?.json();
+    until("the first backup", PATIENCE, || Ok(show()?["last"].is_object().then_some(()))).unwrap();
+
+    fs::write(place.path().join("emptied.backup"), "").unwrap();
+    let add = cluster.conclave(["operator", "provider", "add", "shamir", "--shares", "3", "--threshold", "2"]);
+    let output = add.run().unwrap().success().unwrap();
+    assert!(output.contains("1 scheduled backups open only with keyfile"), "{output}");
+    let shown = until("a backup with the shares", PATIENCE, || {
+        Ok(Some(show()?).filter(|shown| shown["kept"][1]["opens_with"].to_string().contains("shares")))
+    })
+    .unwrap();
+
+    // Retention and the node's listing both name the unreadable file.
+    assert!(shown["failure"].to_string().contains("retention failed: emptied.backup"), "{shown}");
+    let listed = cluster.conclave(["backup", "list"]).run().unwrap().success().unwrap();
+    assert!(listed.contains("emptied.backup") && listed.contains("unreadable: "), "{listed}");
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn restore_accepts_one_object_and_finds_the_newer_ones() {
+    let (cluster, store) = (Cluster::start(1).unwrap(), StoreServer::start().await.unwrap());
+    let with_store = |arguments: &[&str]| {
+        let command = cluster.conclave(arguments).args(["--s3-profile", PROFILE, "--output", "json"]);
+        command.envs([("AWS_CONFIG_FILE", store.aws_config())]).run().unwrap()
+    };
+    let prefix = format!("s3://{BUCKET}/prod");
+    let create = || with_store(&["backup", "create", "--to", &prefix]).json().unwrap();
+    let older = create();
+    cluster.conclave(["secret", "create", NAME]).stdin("one").run().unwrap().success().unwrap();
+    let newer = create();
+
+    let keyfile = Restored::new(&cluster).keyfile().display().to_string();
+    let check = |from: &str| with_store(&["restore", from, "--keyfile", &keyfile, "--check"]);
+    assert_eq!(check(&prefix).json().unwrap()["index"], newer["log_index"]);
+    let checked = check(&format!("{prefix}/{}", older["name"].as_str().unwrap())).json().unwrap();
+    assert!(checked["index"] == older["log_index"] && checked["ended_since"].is_object(), "{checked}");
+    let missing = check(&format!("{prefix}/missing"));
+    assert!(missing.code == Some(1) && missing.stderr.contains("has no backup"), "{missing:?}");
 }

@@ -3,7 +3,7 @@
 //! A file is small enough for memory, has a unique name, and never changes.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, OpenOptions};
 use std::io::{self, ErrorKind, Read, Write};
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::Path;
@@ -11,8 +11,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use crate::directory;
+use crate::directory::{self, sync_directory};
 use crate::error::PlaceError;
+use crate::meter::Meter;
 use crate::place::{Place, blocking};
 
 const DIRECTORY: &str = "audit";
@@ -42,7 +43,7 @@ impl Place {
     pub async fn read_audit_file(&self, name: &str, limit: u64) -> Result<Vec<u8>, PlaceError> {
         let path = Path::new(DIRECTORY).join(name);
         let file = match self {
-            Self::Directory(root) => directory::open(&root.join(&path)).await?,
+            Self::Directory(root) => directory::open(&root.join(&path), &Meter::default()).await?,
             Self::Bucket(bucket) => bucket.open_file(&format!("{DIRECTORY}/{name}")).await?,
         };
         blocking(move || {
@@ -130,14 +131,6 @@ fn write(root: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
         return Err(error);
     }
     sync_directory(&dir)
-}
-
-/// Syncs a directory, if its file system supports that.
-fn sync_directory(dir: &Path) -> io::Result<()> {
-    match File::open(dir)?.sync_all() {
-        Err(error) if matches!(error.kind(), ErrorKind::InvalidInput | ErrorKind::Unsupported) => Ok(()),
-        synced => synced,
-    }
 }
 
 /// Removes the unfinished files of writers that were killed.

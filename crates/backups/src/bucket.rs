@@ -36,8 +36,9 @@ use tokio::time::{sleep, timeout};
 use self::answer::{Element, elements, refusal};
 use self::sign::{Signed, encoded};
 use crate::error::PlaceError;
+use crate::listing::Entry;
 use crate::name::BackupName;
-use crate::place::{Found, Pieces, Written, blocking};
+use crate::place::{Pieces, Written, blocking};
 
 pub use self::sign::Credentials;
 
@@ -219,16 +220,20 @@ impl Bucket {
         read_back
     }
 
-    pub(crate) async fn list(&self) -> Result<Vec<Found>, PlaceError> {
-        let (prefix, mut found, mut next) = (format!("{}conclave-", self.prefix), Vec::new(), None::<String>);
+    /// Lists the objects directly under the prefix, whatever their names are.
+    pub(crate) async fn list(&self) -> Result<Vec<Entry>, PlaceError> {
+        let (mut found, mut next) = (Vec::new(), None::<String>);
         for _ in 0..MAX_LISTING_PAGES {
-            let mut query = vec![("list-type", "2"), ("prefix", &*prefix)];
+            let mut query = vec![("delimiter", "/"), ("list-type", "2"), ("prefix", &*self.prefix)];
             query.extend(next.as_deref().map(|next| ("continuation-token", next)));
             let call = Call { method: Method::GET, object: None, query: &query, body: Bytes::new() };
             let page = parse(self.read(call).await?).await?;
-            found.extend(
-                page.iter().filter(|element| element.name == "Contents").filter_map(|object| self.found(object)),
-            );
+            for object in page.iter().filter(|element| element.name == "Contents") {
+                let entry = self.entry(object).ok_or(PlaceError::Answer)?;
+                if !entry.name.is_empty() && !entry.name.contains('/') {
+                    found.push(entry);
+                }
+            }
             if found.len() > MAX_LISTED_BACKUPS {
                 return Err(PlaceError::ListingTooLong { limit: MAX_LISTED_BACKUPS, unit: "backups" });
             }
@@ -241,15 +246,19 @@ impl Bucket {
         Err(PlaceError::ListingTooLong { limit: MAX_LISTING_PAGES, unit: "pages" })
     }
 
-    fn found(&self, object: &Element) -> Option<Found> {
-        let name = BackupName::parse(object.member("Key")?.strip_prefix(&self.prefix)?)?;
+    fn entry(&self, object: &Element) -> Option<Entry> {
+        let name = object.member("Key")?.strip_prefix(&self.prefix)?.to_owned();
         let at: Moment = object.member("LastModified")?.parse().ok()?;
         let at = types::Timestamp::from_millis(u64::try_from(at.as_millisecond()).ok()?);
-        Some(Found { name, bytes: object.member("Size")?.parse().ok()?, at, is_whole: true })
+        Some(Entry { name, bytes: object.member("Size")?.parse().ok()?, at })
     }
 
     pub(crate) async fn open(&self, name: &BackupName) -> Result<Box<dyn Read + Send>, PlaceError> {
-        let object = self.object(name);
+        self.open_entry(&name.to_string()).await
+    }
+
+    pub(crate) async fn open_entry(&self, name: &str) -> Result<Box<dyn Read + Send>, PlaceError> {
+        let object = format!("{}{name}", self.prefix);
         let mut answer =
             self.ask(Call { method: Method::GET, object: Some(&object), query: &[], body: Bytes::new() }).await?;
         let (taken, pieces) = mpsc::channel(4);

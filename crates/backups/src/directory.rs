@@ -1,37 +1,48 @@
-//! Backups in a directory.
+//! Backups in a directory, which is often an NFS or SMB share.
 //!
-//! A file is written as `NAME.DRAWN.part`, synced, read back from the disk, and renamed. Its writer keeps it locked, so
-//! that the next one can tell what a killed process has left. The directory must be there: one that is made on the way
-//! would hide that a share is not mounted.
+//! A file is written as `NAME.RANDOM.part`, synced, read back and renamed. Its writer keeps it locked, so that the next
+//! writer can recognize the leftovers of a killed process. The directory must exist: creating it would hide that a
+//! share is not mounted.
+//!
+//! Shares differ from local disks. SMB locks are mandatory, so only the locking descriptor can read the file. Locks,
+//! ownership changes and directory syncs may be unsupported, inode numbers may be unstable, and an NFS handle goes
+//! stale when another machine deletes or replaces the file.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
-use std::io::{self, ErrorKind, Read, Seek, SeekFrom};
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
+use std::io::{self, BufReader, ErrorKind, Read, Seek, SeekFrom};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, fchown};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 use futures_util::StreamExt;
 use key_service::Barrier;
 use rustix::fs::{Advice, fadvise};
-use storage::backup::{BACKUP_END_BYTES, BackupSum, ends_like_a_backup};
+use storage::backup::{BACKUP_END_BYTES, BackupError, BackupReader, BackupSum, ends_like_a_backup};
 use tokio::io::AsyncWriteExt;
-use types::Timestamp;
 
 use crate::error::PlaceError;
+use crate::listing::{Found, Listing};
+use crate::meter::Meter;
 use crate::name::BackupName;
-use crate::place::{Found, Pieces, Written, blocking};
+use crate::place::{Pieces, Written, blocking};
 
 const PART: &str = ".part";
-/// Age at which a file that nobody writes to is left over, where there are no locks.
+/// Hexadecimal digits in the name of a partial file.
+const PART_DIGITS: usize = 8;
+/// Age at which an unmodified partial file counts as abandoned, on file systems without locks.
 const LEFT_AFTER: Duration = Duration::from_hours(24);
+/// Attempts to create a partial file that another writer removes before it is locked.
+const CREATE_ATTEMPTS: usize = 8;
 
-/// A file that is removed when this value goes, unless it has got another name.
+/// A partial file, which is removed on drop unless it was renamed.
 struct Part(PathBuf);
 
 impl Drop for Part {
     fn drop(&mut self) {
-        let _renamed = fs::remove_file(&self.0);
+        if let Err(error) = remove(&self.0) {
+            tracing::warn!(file = %self.0.display(), %error, "cannot remove a partial backup");
+        }
     }
 }
 
@@ -52,12 +63,12 @@ pub(crate) async fn put(
     mut pieces: Pieces,
     barrier: Option<Arc<Barrier>>,
 ) -> Result<BackupSum, PlaceError> {
-    let (place, name) = (directory.to_owned(), name.to_owned());
+    let (directory, name) = (directory.to_owned(), name.to_owned());
     let (part, file) = blocking({
-        let (place, name) = (place.clone(), name.clone());
+        let (directory, name) = (directory.clone(), name.clone());
         move || {
-            remove_leftovers(&place);
-            begin(&place, &name).map_err(PlaceError::file("write into", &place))
+            remove_leftovers(&directory);
+            create(&directory, &name).map_err(PlaceError::file("write into", &directory))
         }
     })
     .await?;
@@ -69,104 +80,216 @@ pub(crate) async fn put(
     }
     file.flush().await.map_err(PlaceError::file("write", &part.0))?;
     file.sync_all().await.map_err(PlaceError::file("sync", &part.0))?;
-    let sum = written.compare(open(&part.0).await?, barrier).await?;
+    let (file, path) = (file.into_std().await, part.0.clone());
+    let (reader, file) = blocking(move || {
+        let reader = reread(&file).map_err(PlaceError::file("read back", &path))?;
+        Ok((reader, file))
+    })
+    .await?;
+    let sum = written.compare(Box::new(reader), barrier).await?;
     blocking(move || {
-        let end = || -> io::Result<()> {
-            fs::rename(&part.0, place.join(&name))?;
-            File::open(&place)?.sync_all()
-        };
-        end().map_err(PlaceError::file("rename", &part.0))
+        rename(file, &part.0, &directory.join(name)).map_err(PlaceError::file("rename", &part.0))?;
+        sync_directory(&directory).map_err(PlaceError::file("sync", &directory))
     })
     .await?;
     Ok(sum)
 }
 
-/// Makes a file of a new name, and locks it.
-fn begin(directory: &Path, name: &str) -> io::Result<(Part, File)> {
-    loop {
-        let path = directory.join(format!("{name}.{:08x}{PART}", getrandom::u32().map_err(io::Error::other)?));
+/// Creates and locks a partial file.
+fn create(directory: &Path, name: &str) -> io::Result<(Part, File)> {
+    for _ in 0..CREATE_ATTEMPTS {
+        let random = getrandom::u32().map_err(io::Error::other)?;
+        let path = directory.join(format!("{name}.{random:0PART_DIGITS$x}{PART}"));
         let file = OpenOptions::new().read(true).write(true).create_new(true).mode(0o600).open(&path)?;
         let part = Part(path);
-        // Not every file system has locks.
-        let _without = file.lock();
-        // Another writer may have taken it for a leftover before it was locked.
-        let own = file.metadata()?.ino();
-        match fs::metadata(&part.0) {
-            Ok(found) if found.ino() == own => return Ok((part, file)),
-            Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
+        if let Err(error) = file.lock() {
+            tracing::debug!(%error, "the file system does not support locks");
+        }
+        // Another writer may have removed it as a leftover before it was locked.
+        if part.0.try_exists()? {
+            if let Err(error) = inherit_owner(&file, directory, name) {
+                tracing::debug!(%error, "the backup stays owned by its writer");
+            }
+            return Ok((part, file));
+        }
+    }
+    Err(io::Error::other("another process keeps removing the new file"))
+}
+
+/// Gives a file written by root to the owner of the file that it replaces, or else of the directory. With mode 0600,
+/// the nodes could not read it otherwise.
+fn inherit_owner(file: &File, directory: &Path, name: &str) -> io::Result<()> {
+    if !rustix::process::geteuid().is_root() {
+        return Ok(());
+    }
+    let owner = fs::symlink_metadata(directory.join(name)).or_else(|_| fs::metadata(directory))?;
+    fchown(file, Some(owner.uid()), Some(owner.gid()))
+}
+
+/// Returns a reader for a file that was just written. It shares the writer's descriptor, and therefore its lock.
+fn reread(file: &File) -> io::Result<File> {
+    let mut reader = file.try_clone()?;
+    reader.rewind()?;
+    drop_page_cache(&reader);
+    Ok(reader)
+}
+
+/// Renames a file while it is locked, and closes it.
+fn rename(file: File, from: &Path, to: &Path) -> io::Result<()> {
+    let renamed = fs::rename(from, to);
+    drop(file);
+    // Some SMB servers refuse to rename an open file.
+    renamed.or_else(|_| fs::rename(from, to))
+}
+
+/// Syncs a directory, if its file system supports that.
+pub(crate) fn sync_directory(directory: &Path) -> io::Result<()> {
+    match File::open(directory)?.sync_all() {
+        // The server of such a share commits the rename by itself.
+        Err(error) if matches!(error.kind(), ErrorKind::InvalidInput | ErrorKind::Unsupported) => Ok(()),
+        synced => synced,
+    }
+}
+
+/// Returns the final name of a partial file, or `None` for any other file.
+fn final_name(file: &Path) -> Option<&str> {
+    let (name, random) = file.to_str()?.strip_suffix(PART)?.rsplit_once('.')?;
+    (random.len() == PART_DIGITS && random.bytes().all(|byte| byte.is_ascii_hexdigit())).then_some(name)
+}
+
+/// Removes the partial files of killed writers. A failure does not prevent the next backup.
+fn remove_leftovers(directory: &Path) {
+    let files = file_names(directory).unwrap_or_else(|error| {
+        tracing::warn!(directory = %directory.display(), %error, "cannot look for partial backups");
+        Vec::new()
+    });
+    for file in files.iter().filter(|file| final_name(file).and_then(BackupName::parse).is_some()) {
+        let path = directory.join(file);
+        match remove_if_abandoned(&path) {
+            Err(error) if error.kind() != ErrorKind::NotFound => {
+                tracing::warn!(file = %path.display(), %error, "cannot remove a partial backup");
+            }
             _ => {}
         }
     }
 }
 
-/// Removes the files of writers that were killed.
-fn remove_leftovers(directory: &Path) {
-    let Ok(entries) = fs::read_dir(directory) else { return };
-    for entry in entries.flatten() {
-        let name = entry.file_name();
-        let of_backup = name.to_str().and_then(|name| name.strip_suffix(PART)?.rsplit_once('.'));
-        if of_backup.and_then(|(name, _)| BackupName::parse(name)).is_none() {
-            continue;
-        }
-        let is_left = |file: File| match file.try_lock() {
-            Ok(()) => Some(file),
-            Err(TryLockError::WouldBlock) => None,
-            // The file system has no locks.
-            Err(TryLockError::Error(_)) => {
-                let changed = file.metadata().and_then(|metadata| metadata.modified()).ok()?;
-                changed.elapsed().is_ok_and(|age| age > LEFT_AFTER).then_some(file)
-            }
-        };
-        // The lock is held until the file is gone.
-        let file = OpenOptions::new().write(true).open(entry.path()).ok().and_then(is_left);
-        if file.is_some() && fs::remove_file(entry.path()).is_ok() {
-            tracing::info!(file = %entry.path().display(), "what a backup has left that was not finished is removed");
-        }
+fn remove_if_abandoned(path: &Path) -> io::Result<()> {
+    // The lock is held until the file is gone.
+    let file = OpenOptions::new().write(true).open(path)?;
+    let is_abandoned = match file.try_lock() {
+        Ok(()) => true,
+        Err(TryLockError::WouldBlock) => false,
+        // The file system has no locks.
+        Err(TryLockError::Error(_)) => file.metadata()?.modified()?.elapsed().is_ok_and(|age| age > LEFT_AFTER),
+    };
+    if is_abandoned {
+        remove(path)?;
+        tracing::info!(file = %path.display(), "removed an abandoned partial backup");
     }
+    Ok(())
 }
 
-/// Opens a file so that it is read from the disk, and not from what the system remembers of it.
-pub(crate) async fn open(path: &Path) -> Result<Box<dyn Read + Send>, PlaceError> {
-    let path = path.to_owned();
+/// Opens a file so that it is read from the disk instead of the page cache.
+pub(crate) async fn open(path: &Path, meter: &Meter) -> Result<Box<dyn Read + Send>, PlaceError> {
+    let (path, meter) = (path.to_owned(), meter.clone());
     blocking(move || {
         let file = File::open(&path).map_err(PlaceError::file("read", &path))?;
-        // A wish, which some file systems do not know.
-        let _ignored = fadvise(&file, 0, None, Advice::DontNeed);
-        Ok(Box::new(file) as Box<dyn Read + Send>)
+        let size = file.metadata().map_err(PlaceError::file("read", &path))?.len();
+        drop_page_cache(&file);
+        Ok(meter.reader(file, size))
     })
     .await
 }
 
-pub(crate) async fn list(directory: &Path) -> Result<Vec<Found>, PlaceError> {
+fn drop_page_cache(file: &File) {
+    let _only_advice = fadvise(file, 0, None, Advice::DontNeed);
+}
+
+pub(crate) async fn list(directory: &Path) -> Result<Listing, PlaceError> {
     let directory = directory.to_owned();
     blocking(move || {
-        let entries = fs::read_dir(&directory).map_err(PlaceError::file("read", &directory))?;
-        let named = |entry: fs::DirEntry| Some((BackupName::parse(entry.file_name().to_str()?)?, entry.path()));
-        let named = entries.flatten().filter_map(named);
-        // One that is deleted meanwhile is not there.
-        Ok(named.filter_map(|(name, path)| found(name, &path).ok()).collect())
+        let mut listing = Listing::default();
+        for file in file_names(&directory).map_err(PlaceError::file("read", &directory))? {
+            if final_name(&file).is_none() {
+                let inspected = inspect_existing(&directory.join(&file), &file);
+                listing.add(file, inspected.map_err(PlaceError::from));
+            }
+        }
+        Ok(listing)
     })
     .await
 }
 
-fn found(name: BackupName, path: &Path) -> io::Result<Found> {
-    let mut file = File::open(path)?;
-    let metadata = file.metadata()?;
-    let changed = metadata.modified()?.duration_since(UNIX_EPOCH).unwrap_or_default();
-    let at = Timestamp::from_millis(u64::try_from(changed.as_millis()).unwrap_or(u64::MAX));
-    let (bytes, mut end) = (metadata.len(), [0; BACKUP_END_BYTES]);
-    let is_whole = match bytes.checked_sub(BACKUP_END_BYTES as u64) {
-        Some(before) => {
-            file.seek(SeekFrom::Start(before))?;
-            file.read_exact(&mut end)?;
-            ends_like_a_backup(bytes, &end)
-        }
-        None => false,
+fn file_names(directory: &Path) -> io::Result<Vec<PathBuf>> {
+    fs::read_dir(directory)?.map(|entry| Ok(entry?.file_name().into())).collect()
+}
+
+/// Like [`inspect`], but returns `None` for a file that was deleted since the listing.
+fn inspect_existing(path: &Path, name: &Path) -> Result<Option<Found>, BackupError> {
+    let inspected = match inspect(path, name) {
+        Err(BackupError::Read(error)) if error.kind() == ErrorKind::StaleNetworkFileHandle => inspect(path, name),
+        inspected => inspected,
     };
-    Ok(Found { name, bytes, at, is_whole })
+    // A dangling symbolic link still exists, and may point into a share that is not mounted.
+    let is_deleted = || fs::symlink_metadata(path).is_err_and(|error| error.kind() == ErrorKind::NotFound);
+    inspected.or_else(|error| if is_deleted() { Ok(None) } else { Err(error) })
+}
+
+/// Reads the header and the trailer of a regular file. Returns `None` for anything else: opening a FIFO would block.
+fn inspect(path: &Path, name: &Path) -> Result<Option<Found>, BackupError> {
+    if !fs::metadata(path).map_err(BackupError::Read)?.is_file() {
+        return Ok(None);
+    }
+    let file = File::open(path).map_err(BackupError::Read)?;
+    let backup = BackupReader::begin(BufReader::new(&file))?;
+    let (bytes, is_whole) = read_trailer(&file).map_err(BackupError::Read)?;
+    Ok(Some(Found::new(name, backup.header(), bytes, is_whole)))
+}
+
+/// Returns the size of a file, and whether its trailer matches that size.
+fn read_trailer(mut file: &File) -> io::Result<(u64, bool)> {
+    let (bytes, mut trailer) = (file.metadata()?.len(), [0; BACKUP_END_BYTES]);
+    let Some(offset) = bytes.checked_sub(BACKUP_END_BYTES as u64) else { return Ok((bytes, false)) };
+    file.seek(SeekFrom::Start(offset))?;
+    file.read_exact(&mut trailer)?;
+    Ok((bytes, ends_like_a_backup(bytes, &trailer)))
 }
 
 pub(crate) async fn delete(path: &Path) -> Result<(), PlaceError> {
     let path = path.to_owned();
-    blocking(move || fs::remove_file(&path).map_err(PlaceError::file("delete", &path))).await
+    blocking(move || remove(&path).map_err(PlaceError::file("delete", &path))).await
+}
+
+/// Removes a file. Another node, or a retransmitted NFS request, may have removed it already.
+fn remove(path: &Path) -> io::Result<()> {
+    match fs::remove_file(path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+        removed => removed,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write;
+
+    use super::*;
+
+    #[test]
+    fn read_back_uses_the_descriptor_that_holds_the_lock() {
+        let directory = tempfile::tempdir().unwrap();
+        let (part, mut file) = create(directory.path(), "name").unwrap();
+        file.write_all(b"content").unwrap();
+        let reader = reread(&file).unwrap();
+        // SMB denies reads to every descriptor that cannot take the lock.
+        assert!(reader.try_lock().is_ok() && File::open(&part.0).unwrap().try_lock().is_err());
+        assert_eq!(io::read_to_string(reader).unwrap(), "content");
+    }
+
+    #[test]
+    fn directory_sync_is_optional() {
+        // Like some shares, procfs rejects `fsync` on directories.
+        assert!(File::open("/proc").unwrap().sync_all().is_err());
+        sync_directory(Path::new("/proc")).unwrap();
+    }
 }

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! Place::put     pieces -> a file that is no backup yet -> read back -> the final name
-//! Place::list    the backups of a place, found by their names
+//! Place::list    the backups of a place, identified by their headers, and the unreadable files
 //! Place::open    a backup for reading; an increment together with its full backup
 //! Place::forget  the end of those that are no longer wanted
 //! ```
@@ -16,6 +16,8 @@ mod audit_files;
 mod bucket;
 mod directory;
 mod error;
+mod listing;
+mod meter;
 mod name;
 mod open;
 mod place;
@@ -29,8 +31,10 @@ pub use bucket::fuzz;
 pub use bucket::{Bucket, Credentials, MayReach, Store};
 pub use directory::replace;
 pub use error::PlaceError;
+pub use listing::{Found, Listing, Problem};
+pub use meter::Meter;
 pub use name::BackupName;
-pub use open::{OpenBackup, open_file};
-pub use place::{Found, Pieces, Place, Stored};
+pub use open::OpenBackup;
+pub use place::{Pieces, Place, Stored};
 pub use retention::SPARED;
 pub use words::{date, does_not_open, opens_with, provider_id, short};

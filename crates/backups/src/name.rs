@@ -1,7 +1,7 @@
-//! Names of backups. They say of which cluster and of which state a file is, so that nothing has to be opened to find
-//! one.
+//! The names under which backups are written. Readers rely on headers instead, because files can be renamed.
 
 use std::fmt;
+use std::path::Path;
 
 use storage::backup::BackupHeader;
 use types::ClusterId;
@@ -60,6 +60,11 @@ impl fmt::Display for BackupName {
         let since = since.map(|since| format!("{SINCE}{since}")).unwrap_or_default();
         write!(f, "{BEFORE}{cluster}-e{epoch}-i{index}{since}{BEHIND}")
     }
+}
+
+/// Returns whether a file is named like a backup.
+pub(crate) fn has_backup_extension(file: &Path) -> bool {
+    file.to_string_lossy().ends_with(BEHIND)
 }
 
 #[cfg(test)]

@@ -1,12 +1,14 @@
-//! Backups that are opened for reading. An increment comes with its full backup, which lies beside it.
+//! Opens backups for reading. An increment is combined with its full backup from the same destination.
 
 use std::io::{BufReader, Read};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use storage::backup::BackupReader;
+use storage::backup::{BackupError, BackupHeader, BackupReader};
 
 use crate::directory;
 use crate::error::PlaceError;
+use crate::listing::Found;
+use crate::meter::Meter;
 use crate::name::BackupName;
 use crate::place::{Place, READ_BYTES, blocking};
 
@@ -14,45 +16,53 @@ use crate::place::{Place, READ_BYTES, blocking};
 pub type OpenBackup = BackupReader<BufReader<Box<dyn Read + Send>>>;
 
 impl Place {
-    /// Opens a backup of this place.
+    /// Splits a path into its directory and its file name.
+    pub fn of_file(path: &Path) -> (Self, PathBuf) {
+        let mut components = path.components();
+        let file = components.next_back().map(|name| PathBuf::from(name.as_os_str())).unwrap_or_default();
+        let directory = Some(components.as_path()).filter(|directory| !directory.as_os_str().is_empty());
+        (Self::Directory(directory.unwrap_or(Path::new(".")).to_owned()), file)
+    }
+
+    /// Opens the backup in a file or object of any name. `meter` counts the bytes that are read from it.
     ///
     /// # Errors
     /// [`PlaceError`].
-    pub async fn open(&self, name: &BackupName) -> Result<OpenBackup, PlaceError> {
-        self.complete(self.open_alone(name).await?).await
+    pub async fn open(&self, file: &Path, meter: &Meter) -> Result<OpenBackup, PlaceError> {
+        let backup = self.open_single(file, meter).await?;
+        let Some(name) = BackupName::of(backup.header()).full() else { return Ok(backup) };
+        let increment = backup.header().clone();
+        let full = async { self.open_single(&self.find_full(&name, &increment).await?, meter).await };
+        let full = full.await.map_err(|error| PlaceError::WithoutFull(name, Box::new(error)))?;
+        Ok(backup.with_full(full)?)
     }
 
-    /// Opens one file, whatever else it needs.
-    pub(crate) async fn open_alone(&self, name: &BackupName) -> Result<OpenBackup, PlaceError> {
+    async fn open_single(&self, file: &Path, meter: &Meter) -> Result<OpenBackup, PlaceError> {
         begin(match self {
-            Self::Directory(directory) => directory::open(&directory.join(name.to_string())).await?,
-            Self::Bucket(bucket) => bucket.open(name).await?,
+            Self::Directory(directory) => directory::open(&directory.join(file), meter).await?,
+            Self::Bucket(bucket) => meter.reader(bucket.open_entry(&file.to_string_lossy()).await?, 0),
         })
         .await
     }
 
-    /// Gives an increment its full backup from this place.
-    async fn complete(&self, backup: OpenBackup) -> Result<OpenBackup, PlaceError> {
-        let Some(name) = BackupName::of(backup.header()).full() else { return Ok(backup) };
-        let full = self.open_alone(&name).await.map_err(|why| PlaceError::WithoutFull(name, Box::new(why)))?;
-        Ok(backup.with_full(full)?)
-    }
-
-    /// The directory of a file.
-    pub fn around(file: &Path) -> Self {
-        let parent = file.parent().filter(|parent| !parent.as_os_str().is_empty());
-        Self::Directory(parent.unwrap_or(Path::new(".")).to_owned())
+    /// Returns the file that holds the full backup of an increment.
+    async fn find_full(&self, name: &BackupName, increment: &BackupHeader) -> Result<PathBuf, PlaceError> {
+        let is_wanted = |found: &Found| {
+            found.name == *name && (found.cluster, found.founding) == (increment.cluster, increment.founding)
+        };
+        // The generated name is only a shortcut, which also works without permission to list the destination.
+        let generated = PathBuf::from(name.to_string());
+        let shortcut = match self.open_single(&generated, &Meter::default()).await {
+            Ok(full) if is_wanted(&Found::new(&generated, full.header(), 0, true)) => return Ok(generated),
+            Ok(_) => BackupError::NeedsFull(name.index).into(),
+            Err(error) => error,
+        };
+        let found = self.list().await?.backups.into_iter().rfind(is_wanted);
+        found.map(|found| found.file).ok_or(shortcut)
     }
 }
 
-/// Opens a backup in a file of any name.
-///
-/// # Errors
-/// [`PlaceError`].
-pub async fn open_file(file: &Path) -> Result<OpenBackup, PlaceError> {
-    Place::around(file).complete(begin(directory::open(file).await?).await?).await
-}
-
-async fn begin(file: Box<dyn Read + Send>) -> Result<OpenBackup, PlaceError> {
+/// Reads the header.
+pub(crate) async fn begin(file: Box<dyn Read + Send>) -> Result<OpenBackup, PlaceError> {
     blocking(move || Ok(BackupReader::begin(BufReader::with_capacity(READ_BYTES, file))?)).await
 }

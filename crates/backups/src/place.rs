@@ -3,20 +3,17 @@
 use std::io::{BufReader, Read};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::stream::{self, BoxStream};
 use key_service::Barrier;
 use storage::backup::{BackupError, BackupHeader, BackupReader, BackupSum};
-use types::{ClusterId, Timestamp};
 
 use crate::bucket::{Bucket, SCHEME};
 use crate::directory;
 use crate::error::PlaceError;
 use crate::name::BackupName;
-use crate::retention::outdated;
 
 /// Bytes that are read from a file at once.
 pub(crate) const READ_BYTES: usize = 256 << 10;
@@ -44,19 +41,6 @@ pub struct Stored {
     pub sum: BackupSum,
 }
 
-/// A backup that was found.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Found {
-    /// The name.
-    pub name: BackupName,
-    /// Bytes of the file.
-    pub bytes: u64,
-    /// Time of the last change, by the clock of the place.
-    pub at: Timestamp,
-    /// False for a file that was cut since it was written.
-    pub is_whole: bool,
-}
-
 impl Place {
     /// Returns whether a text names a bucket, and not a directory.
     pub fn is_bucket(text: &str) -> bool {
@@ -78,102 +62,6 @@ impl Place {
             Self::Bucket(bucket) => bucket.put(&name, pieces, barrier).await?,
         };
         Ok(Stored { name, header, sum })
-    }
-
-    /// The backups in the place, in the order of their names.
-    ///
-    /// # Errors
-    /// [`PlaceError`].
-    pub async fn list(&self) -> Result<Vec<Found>, PlaceError> {
-        let mut found = match self {
-            Self::Directory(directory) => directory::list(directory).await?,
-            Self::Bucket(bucket) => bucket.list().await?,
-        };
-        found.sort_by(|one, other| one.name.cmp(&other.name));
-        Ok(found)
-    }
-
-    /// The clear part of a backup.
-    ///
-    /// # Errors
-    /// [`PlaceError`].
-    pub async fn header(&self, name: &BackupName) -> Result<BackupHeader, PlaceError> {
-        Ok(self.open_alone(name).await?.header().clone())
-    }
-
-    /// The last of these backups that was begun until a time, if any was. They are in the order of one cluster's
-    /// history, so a few headers are enough.
-    ///
-    /// # Errors
-    /// [`PlaceError`].
-    pub async fn last_until<'a>(
-        &self,
-        names: &'a [BackupName],
-        at: Timestamp,
-    ) -> Result<Option<&'a BackupName>, PlaceError> {
-        let (mut low, mut high) = (0, names.len());
-        while low < high {
-            let middle = low + (high - low) / 2;
-            if self.header(&names[middle]).await?.at <= at {
-                low = middle + 1;
-            } else {
-                high = middle;
-            }
-        }
-        Ok(low.checked_sub(1).and_then(|last| names.get(last)))
-    }
-
-    /// The backups of a cluster, as names have its id, in the order of its history.
-    ///
-    /// # Errors
-    /// [`PlaceError`].
-    pub async fn list_of(&self, cluster: ClusterId) -> Result<Vec<Found>, PlaceError> {
-        let (own, mut found) = (BackupName::short(cluster), self.list().await?);
-        found.retain(|found| found.name.cluster == own);
-        Ok(found)
-    }
-
-    /// Deletes the backups of a cluster that are no longer wanted, and answers those that are still there.
-    ///
-    /// # Errors
-    /// [`PlaceError`] if the place cannot be listed.
-    pub async fn forget(
-        &self,
-        cluster: ClusterId,
-        keep: Duration,
-        verified: &[u64],
-        now: Timestamp,
-    ) -> Result<Vec<Found>, PlaceError> {
-        let (own, mut found) = (BackupName::short(cluster), self.list_of(cluster).await?);
-        let (by_files, mut known) = (outdated(&found, &own, keep, verified, now), Vec::new());
-        for found in found.iter_mut().filter(|found| by_files.contains(&found.name)) {
-            // Names have a part of the cluster's id only.
-            let header = self.header(&found.name).await.ok().filter(|header| header.cluster == cluster);
-            if let Some(header) = header {
-                // A file that was copied or rewrapped is younger than the backup in it.
-                found.at = header.at;
-                known.push(found.name.clone());
-            }
-        }
-        let outdated = outdated(&found, &own, keep, verified, now);
-        for name in outdated.into_iter().filter(|name| known.contains(name)) {
-            // The newest go first. An increment that could not be deleted still needs its full backup.
-            if found.iter().any(|found| found.name.full().as_ref() == Some(&name)) {
-                continue;
-            }
-            match self.delete(&name).await {
-                Ok(()) => found.retain(|found| found.name != name),
-                Err(error) if error.is_locked() => {
-                    tracing::warn!(%name, "an old backup stays: the store keeps it from being deleted");
-                }
-                Err(error) => {
-                    let error = error.with_causes();
-                    tracing::warn!(%name, error, "old backups stay");
-                    break;
-                }
-            }
-        }
-        Ok(found)
     }
 
     /// Deletes a backup.

@@ -1,12 +1,14 @@
-//! Backups that may go.
+//! Deletes outdated backups.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use types::Timestamp;
+use types::{ClusterId, Timestamp};
 
+use crate::error::PlaceError;
+use crate::listing::{Found, Listing, Problem};
 use crate::name::BackupName;
-use crate::place::Found;
+use crate::place::Place;
 
 /// Full backups that are never deleted: the last ones that were found whole.
 pub const SPARED: usize = 3;
@@ -14,19 +16,57 @@ pub const SPARED: usize = 3;
 const EACH_FOR: Duration = Duration::from_hours(24);
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
-/// The backups of a cluster, as names have its id, that are no longer wanted, the newest first.
+impl Place {
+    /// Deletes the outdated backups of a cluster. Returns the remaining ones, and the files that could not be read or
+    /// deleted.
+    ///
+    /// A file is deleted only if it has the name generated from its header. Someone who renames or copies a backup wants
+    /// to keep it.
+    ///
+    /// # Errors
+    /// [`PlaceError`] if the destination cannot be listed.
+    pub async fn forget(
+        &self,
+        cluster: ClusterId,
+        keep: Duration,
+        verified: &[u64],
+        now: Timestamp,
+    ) -> Result<Listing, PlaceError> {
+        let mut listing = self.list_of(cluster).await?;
+        for name in outdated(&listing.backups, keep, verified, now) {
+            // The newest go first, so an increment that is still listed stays, and needs its full backup.
+            if has_increment(&listing, &name) {
+                continue;
+            }
+            match self.delete(&name).await {
+                Ok(()) => listing.backups.retain(|found| !(found.name == name && found.has_generated_name())),
+                Err(error) if error.is_locked() => {
+                    tracing::warn!(%name, "an old backup stays: the store keeps it from being deleted");
+                }
+                Err(error) => {
+                    listing.problems.push(Problem { file: name.to_string().into(), error: error.with_causes() });
+                    break;
+                }
+            }
+        }
+        Ok(listing)
+    }
+}
+
+/// Returns whether any file is an increment to `full`. For an unreadable file, its name is the only hint.
+fn has_increment(listing: &Listing, full: &BackupName) -> bool {
+    let unreadable = listing.problems.iter().filter_map(|problem| BackupName::parse(problem.file.to_str()?));
+    let mut bases = listing.backups.iter().map(|found| found.name.full()).chain(unreadable.map(|name| name.full()));
+    bases.any(|base| base.as_ref() == Some(full))
+}
+
+/// Selects the outdated backups among those of one cluster, the newest first. Renamed files are ignored.
 ///
 /// All of the last day are kept, then the last full one of each day (UTC), and none that is older than `keep`. These
 /// stay in any case: the newest backup and the last full ones that are whole, those at the log indexes in `verified`,
 /// and the full backup of each increment that stays.
-pub(crate) fn outdated(
-    found: &[Found],
-    cluster: &str,
-    keep: Duration,
-    verified: &[u64],
-    now: Timestamp,
-) -> Vec<BackupName> {
-    let mut own: Vec<&Found> = found.iter().filter(|found| found.name.cluster == cluster).collect();
+fn outdated(found: &[Found], keep: Duration, verified: &[u64], now: Timestamp) -> Vec<BackupName> {
+    let mut own: Vec<&Found> = found.iter().filter(|found| found.has_generated_name()).collect();
     own.sort_by(|one, other| other.name.cmp(&one.name));
     let newest = own.iter().find(|found| found.is_whole).map(|found| &found.name);
     let (mut days, mut needed) = (BTreeSet::new(), BTreeSet::new());
@@ -52,6 +92,8 @@ pub(crate) fn outdated(
 
 #[cfg(test)]
 mod tests {
+    use storage::backup::Founding;
+
     use super::*;
 
     const NOW: Timestamp = Timestamp::from_millis(1_700_000_000_000);
@@ -59,8 +101,12 @@ mod tests {
 
     /// A backup for each hour of so many, the newest one now.
     fn hourly(hours: u64) -> Vec<Found> {
+        let name = |age: u64| BackupName { cluster: "7f0c1c9e".to_owned(), epoch: 1, index: 10_000 - age, since: None };
         let found = |age: u64| Found {
-            name: BackupName { cluster: "7f0c1c9e".to_owned(), epoch: 1, index: 10_000 - age, since: None },
+            file: name(age).to_string().into(),
+            name: name(age),
+            cluster: ClusterId([0; 16]),
+            founding: Founding { epoch: 1, lineage: [0; 16] },
             bytes: 1,
             at: Timestamp::from_millis(NOW.as_millis() - age * 60 * 60 * 1_000),
             is_whole: true,
@@ -70,7 +116,7 @@ mod tests {
 
     /// Ages in hours of those that stay.
     fn kept(found: &[Found], keep: Duration, verified: &[u64]) -> Vec<u64> {
-        let outdated = outdated(found, "7f0c1c9e", keep, verified, NOW);
+        let outdated = outdated(found, keep, verified, NOW);
         let kept = found.iter().filter(|found| !outdated.contains(&found.name));
         kept.map(|found| 10_000 - found.name.index).collect()
     }
@@ -101,17 +147,12 @@ mod tests {
         let mut found = hourly(61);
         for (age, found) in (0..).zip(&mut found) {
             found.name.since = (age % 10 != 0).then(|| 10_000 - u64::next_multiple_of(age, 10));
+            found.file = found.name.to_string().into();
         }
         let day = Duration::from_hours(24);
         assert_eq!(kept(&found, day, &[]), (0..=24).chain([30]).collect::<Vec<_>>());
         assert!(kept(&found, MONTH, &[]).iter().all(|age| *age <= 24 || age % 10 == 0));
         // The last state stays, however old it is.
         assert_eq!(kept(&found[27..], day, &[]), [27, 30, 40, 50]);
-    }
-
-    #[test]
-    fn files_of_other_clusters_are_nobodys_business() {
-        let found = hourly(2_000);
-        assert!(outdated(&found, "00000000", Duration::ZERO, &[], NOW).is_empty());
     }
 }

@@ -1,4 +1,5 @@
 use std::fs::{self, File};
+use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
@@ -8,12 +9,14 @@ use futures_util::StreamExt;
 use futures_util::stream;
 use key_service::Barrier;
 use state::State;
-use storage::backup::BackupWriter;
+use storage::backup::{BackupWriter, FullBackup};
 use storage::log::LogId;
 use storage::{Head, scratch};
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+use tokio::net::TcpListener;
 use types::{ClusterId, NodeId, Timestamp};
 
-use crate::{BackupName, Pieces, Place, PlaceError};
+use crate::{BackupName, Bucket, Meter, Pieces, Place, PlaceError, Store};
 
 const CLUSTER: ClusterId = ClusterId([0x7f; 16]);
 
@@ -22,11 +25,18 @@ const BEGINNING: u64 = 1_700_000_000_000;
 
 /// The pieces of a backup at a log index, and the barrier that has sealed it.
 fn backup(index: u64) -> (Vec<Bytes>, Arc<Barrier>) {
+    backup_since(index, None)
+}
+
+/// Like [`backup`], but an increment if `since` is the index of a full backup.
+fn backup_since(index: u64, since: Option<u64>) -> (Vec<Bytes>, Arc<Barrier>) {
+    let full = since.map(|index| FullBackup { index, state: State::default() });
     let barrier = Arc::new(Barrier::ephemeral(CLUSTER));
     let last = LogId { term: 1, leader: NodeId(1), index };
     let head = Head { last, membership_log_id: None, membership: Vec::new() };
     let at = Timestamp::from_millis(BEGINNING + index);
-    let writer = BackupWriter::begin(&barrier, scratch::keyring(CLUSTER), head, &State::default(), None, at).unwrap();
+    let writer =
+        BackupWriter::begin(&barrier, scratch::keyring(CLUSTER), head, &State::default(), full.as_ref(), at).unwrap();
     (writer.map(Bytes::from).collect(), barrier)
 }
 
@@ -51,32 +61,123 @@ async fn a_backup_gets_its_name_once_it_was_read_back() {
         assert_eq!(stored.name.to_string(), "conclave-7f7f7f7f-e1-i7.backup");
         assert_eq!(names(directory.path()), [stored.name.to_string()]);
     }
-    let listed = place.list().await.unwrap();
+    let listed = place.list().await.unwrap().backups;
     let [found] = &listed[..] else { panic!("one backup") };
     assert!(found.is_whole && found.name.index == 7);
     assert_eq!(fs::read(directory.path().join(found.name.to_string())).unwrap(), whole.concat());
-    assert_eq!(place.open(&found.name).await.unwrap().finish().unwrap().bytes, found.bytes);
-    assert_eq!(place.header(&found.name).await.unwrap().index, 7);
+    let meter = Meter::default();
+    assert_eq!(place.open(&found.file, &meter).await.unwrap().finish().unwrap().bytes, found.bytes);
+    assert_eq!((meter.done(), meter.total()), (found.bytes, Some(found.bytes)));
 
     let path = directory.path().join(found.name.to_string());
     File::options().write(true).open(path).unwrap().set_len(found.bytes - 1).unwrap();
-    assert!(!place.list().await.unwrap()[0].is_whole);
+    assert!(!place.list().await.unwrap().backups[0].is_whole);
     place.delete(&found.name).await.unwrap();
     assert!(names(directory.path()).is_empty());
 }
 
 #[tokio::test]
-async fn a_time_finds_the_last_backup_before_it() {
+async fn backups_are_identified_by_their_headers() {
     let directory = tempfile::tempdir().unwrap();
     let place = Place::Directory(directory.path().to_owned());
-    for index in [3, 5, 9, 20] {
+    let write = |name: &str, content: &[u8]| fs::write(directory.path().join(name), content).unwrap();
+    write("conclave-7f7f7f7f-e1-i99.backup", &backup(3).0.concat());
+    write("monday", &backup(5).0.concat());
+    write("increment", &backup_since(8, Some(5)).0.concat());
+    // Under the name of the increment's full backup.
+    write("conclave-7f7f7f7f-e1-i5.backup", &backup(4).0.concat());
+    write("conclave-7f7f7f7f-e1-i9.backup.0123abcd.part", &backup(9).0.concat());
+    write("conclave.toml", b"[node]");
+    fs::create_dir(directory.path().join("audit")).unwrap();
+
+    let listing = place.list().await.unwrap();
+    assert_eq!(listing.backups.iter().map(|found| found.name.index).collect::<Vec<_>>(), [3, 4, 5, 8]);
+    assert_eq!(listing.problem_summary(), None);
+    let open = async || place.open(Path::new("increment"), &Meter::default()).await;
+    open().await.unwrap().finish().unwrap();
+    fs::remove_file(directory.path().join("monday")).unwrap();
+    assert!(matches!(open().await, Err(PlaceError::WithoutFull(..))));
+}
+
+/// Serves a read-only bucket with these objects under `prod/`. Reading an object without content is denied.
+async fn bucket(objects: Vec<(&'static str, Option<Vec<u8>>)>) -> Place {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let store = Store { endpoint: Some(format!("http://{}", listener.local_addr().unwrap())), ..Store::default() };
+    let entry = |(name, content): &(&str, Option<Vec<u8>>)| {
+        let (size, time) = (content.as_ref().map_or(1, Vec::len), "<LastModified>2026-01-01T00:00:00Z</LastModified>");
+        format!("<Contents><Key>prod/{name}</Key>{time}<Size>{size}</Size></Contents>")
+    };
+    let listing = format!("<ListBucketResult>{}</ListBucketResult>", objects.iter().map(entry).collect::<String>());
+    tokio::spawn(async move {
+        loop {
+            let mut stream = BufReader::new(listener.accept().await.unwrap().0);
+            let mut head = String::new();
+            while stream.read_line(&mut head).await.unwrap() > "\r\n".len() {}
+            let (status, body) = match objects.iter().find(|(name, _)| head.contains(&format!("/prod/{name} "))) {
+                Some((_, Some(content))) => (200, &content[..]),
+                Some((_, None)) => (403, &b""[..]),
+                None => (200, listing.as_bytes()),
+            };
+            let head = format!("HTTP/1.1 {status} \r\nconnection: close\r\ncontent-length: {}\r\n\r\n", body.len());
+            stream.write_all(&[head.as_bytes(), body].concat()).await.unwrap();
+        }
+    });
+    Place::Bucket(Arc::new(Bucket::new("s3://bucket/prod", &store, None, Arc::new(|_, _| true)).unwrap()))
+}
+
+#[tokio::test]
+async fn objects_are_identified_by_their_headers() {
+    let place = bucket(vec![
+        ("monday", Some(backup(5).0.concat())),
+        ("increment", Some(backup_since(8, Some(5)).0.concat())),
+        ("conclave-7f7f7f7f-e1-i5.backup", Some(backup(4).0.concat())),
+        ("conclave.toml", Some(b"[node]".to_vec())),
+        ("audit/segment", None),
+        ("denied", None),
+    ])
+    .await;
+    // The second listing uses cached headers.
+    for _ in 0..2 {
+        let listing = place.list().await.unwrap();
+        assert_eq!(listing.backups.iter().map(|found| found.name.index).collect::<Vec<_>>(), [4, 5, 8]);
+        let [denied] = &listing.problems[..] else { panic!("{listing:?}") };
+        assert!(denied.file == Path::new("denied") && denied.error.contains("403"), "{denied}");
+    }
+    let increment = place.open(Path::new("increment"), &Meter::default()).await.unwrap();
+    tasks::blocking(move || increment.finish()).await.unwrap().unwrap();
+}
+
+#[tokio::test]
+async fn unreadable_files_are_reported() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = |name: &str| directory.path().join(name);
+    symlink(path("not-mounted/newest"), path("dangling")).unwrap();
+    fs::write(path("emptied.backup"), "").unwrap();
+    fs::write(path("half-a-header"), &backup(3).0[0][..20]).unwrap();
+    let listing = Place::Directory(directory.path().to_owned()).list_of(CLUSTER).await.unwrap();
+    let problems: Vec<String> = listing.problems.iter().map(ToString::to_string).collect();
+    let expected = [("dangling", "No such file"), ("emptied.backup", "no backup"), ("half-a-header", "cut short")];
+    assert_eq!(problems.len(), expected.len(), "{problems:?}");
+    for (problem, (file, error)) in problems.iter().zip(expected) {
+        assert!(problem.starts_with(file) && problem.contains(error), "{problem}");
+    }
+}
+
+#[tokio::test]
+async fn retention_keeps_renamed_files_and_the_full_backups_that_they_need() {
+    let directory = tempfile::tempdir().unwrap();
+    let place = Place::Directory(directory.path().to_owned());
+    for index in [1, 2, 4, 7, 8, 9] {
         place.put(pieces(&backup(index).0), None).await.unwrap();
     }
-    let names: Vec<_> = place.list().await.unwrap().into_iter().map(|found| found.name).collect();
-    for (after, index) in [(2, None), (3, Some(3)), (8, Some(5)), (9, Some(9)), (99, Some(20))] {
-        let last = place.last_until(&names, Timestamp::from_millis(BEGINNING + after)).await.unwrap();
-        assert_eq!(last.map(|name| name.index), index, "{after}");
+    let renamed = [("copy.backup", 1, None), ("increment", 3, Some(2)), ("conclave-7f7f7f7f-e1-i5.backup", 6, None)];
+    for (name, index, since) in renamed {
+        fs::write(directory.path().join(name), backup_since(index, since).0.concat()).unwrap();
     }
+    let left = place.forget(CLUSTER, Duration::ZERO, &[], Timestamp::from_millis(u64::MAX / 2)).await.unwrap();
+    assert_eq!(left, place.list().await.unwrap());
+    assert_eq!(left.backups.iter().map(|found| found.name.index).collect::<Vec<_>>(), [1, 2, 3, 6, 7, 8, 9]);
+    assert_eq!(left.backups[0].file, Path::new("copy.backup"));
 }
 
 #[tokio::test]
@@ -93,12 +194,12 @@ async fn copies_are_kept_by_the_age_of_the_backup_and_not_of_the_file() {
         file.set_modified(UNIX_EPOCH + day(6)).unwrap();
     }
     let now = Timestamp::from_millis(day(8).as_millis().try_into().unwrap());
-    let left = async |cluster, keep| place.forget(cluster, keep, &[], now).await.unwrap().len();
+    let left = async |cluster, keep| place.forget(cluster, keep, &[], now).await.unwrap().backups.len();
     assert_eq!(left(CLUSTER, DAY * 30).await, 7);
     // Another cluster whose id begins with the same digits.
     let mut other = CLUSTER;
     other.0[15] = 0;
-    assert_eq!(left(other, DAY).await, 7);
+    assert_eq!((left(other, DAY).await, names(directory.path()).len()), (0, 7));
     assert_eq!(left(CLUSTER, DAY * 5).await, 4);
     assert_eq!(names(directory.path()).len(), 4);
 }
@@ -113,7 +214,8 @@ async fn a_full_backup_stays_as_long_as_an_increment_that_is_not_deleted() {
     // A file whose header cannot be read is never deleted.
     fs::write(directory.path().join("conclave-7f7f7f7f-e1-i4-since-i3.backup"), "unreadable").unwrap();
     let left = place.forget(CLUSTER, Duration::ZERO, &[], Timestamp::from_millis(u64::MAX / 2)).await.unwrap();
-    assert_eq!(left.iter().map(|found| found.name.index).collect::<Vec<_>>(), [3, 4, 5, 6, 7]);
+    assert_eq!(left.backups.iter().map(|found| found.name.index).collect::<Vec<_>>(), [3, 5, 6, 7]);
+    assert_eq!((left.problems.len(), names(directory.path()).len()), (1, 5));
 }
 
 #[tokio::test]

@@ -13,6 +13,7 @@ pub mod opening;
 pub mod operator;
 pub mod output;
 pub mod ownership;
+pub mod progress;
 mod stdio;
 pub mod store;
 mod typed;

@@ -152,7 +152,7 @@ impl Table {
 }
 
 /// Warns on stderr.
-pub(crate) fn warn(text: &str) {
+pub fn warn(text: &str) {
     say("warning: ", text);
 }
 

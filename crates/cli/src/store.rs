@@ -1,6 +1,6 @@
 //! The places of backups that commands name: directories, and buckets with the settings of AWS's tools.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::Context;
@@ -17,6 +17,19 @@ pub struct StoreArgs {
     /// Profile of AWS's tools that has address, region and access key of the store [default: what `aws s3` would take].
     #[arg(long, value_name = "NAME")]
     pub(crate) s3_profile: Option<String>,
+}
+
+/// Splits the address of a file or object into its directory or prefix, and its name.
+///
+/// # Errors
+/// [`Usage`] if the address names a whole bucket or ends with a slash, and as for [`place`].
+pub fn locate(address: &str, options: &StoreArgs) -> anyhow::Result<(Place, PathBuf)> {
+    if !Place::is_bucket(address) {
+        return Ok(Place::of_file(Path::new(address)));
+    }
+    let parts = address.rsplit_once('/').filter(|(prefix, name)| Place::is_bucket(prefix) && !name.is_empty());
+    let (prefix, name) = parts.ok_or_else(|| Usage(format!("{address} does not name an object")))?;
+    Ok((place(prefix, options)?, name.into()))
 }
 
 /// The place that a command names.

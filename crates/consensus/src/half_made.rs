@@ -61,6 +61,26 @@ impl HalfMade {
     /// # Errors
     /// [`MakeError`]; nothing was changed if a directory is not empty.
     pub fn begin(first: &Path, others: &[&Path], is_nothing: impl Fn(&Path) -> bool) -> Result<Self, MakeError> {
+        let dirs = Self::check(first, others, is_nothing)?;
+        let names: Vec<_> = others.iter().map(|dir| dir.to_string_lossy()).collect();
+        for dir in &dirs {
+            DirBuilder::new().recursive(true).mode(0o700).create(dir).map_err(failed("make", dir))?;
+            let names = if dir == first { names.join("\n") } else { String::new() };
+            mark(dir, &names).map_err(failed("write into", dir))?;
+            clear(dir, &dirs)?;
+        }
+        Ok(Self { dirs })
+    }
+
+    /// Runs the checks of [`Self::begin`] without changing anything. Returns all directories.
+    ///
+    /// # Errors
+    /// A directory is not empty, or cannot be read.
+    pub fn check(
+        first: &Path,
+        others: &[&Path],
+        is_nothing: impl Fn(&Path) -> bool,
+    ) -> Result<Vec<PathBuf>, MakeError> {
         let companions = fs::read_to_string(first.join(MARK)).unwrap_or_default();
         let mut dirs = vec![first.to_owned()];
         dirs.extend(others.iter().map(|dir| dir.to_path_buf()));
@@ -71,14 +91,7 @@ impl HalfMade {
                 return Err(MakeError::NotEmpty(dir.clone()));
             }
         }
-        let names: Vec<_> = others.iter().map(|dir| dir.to_string_lossy()).collect();
-        for dir in &dirs {
-            DirBuilder::new().recursive(true).mode(0o700).create(dir).map_err(failed("make", dir))?;
-            let names = if dir == first { names.join("\n") } else { String::new() };
-            mark(dir, &names).map_err(failed("write into", dir))?;
-            clear(dir, &dirs)?;
-        }
-        Ok(Self { dirs })
+        Ok(dirs)
     }
 
     /// Makes the directories count, once all that is in them is durable.

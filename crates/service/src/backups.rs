@@ -20,7 +20,7 @@ mod times;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ::backups::{Bucket, Found, Place, Store};
+use ::backups::{Bucket, Found, Place, Problem, Store};
 use api::{Entries, Value, answers};
 use bytes::Bytes;
 use futures_util::StreamExt;
@@ -155,6 +155,8 @@ pub struct DescribeBackupsOutput {
 pub struct ListBackupsOutput {
     /// The backups of this cluster, in the order of its history.
     pub backups: Vec<Found>,
+    /// Unreadable files, which may be backups of this cluster.
+    pub problems: Vec<Problem>,
 }
 
 /// RewrapBackup's answer.
@@ -167,7 +169,7 @@ pub struct RewrapBackupOutput {
 /// Terms, backups and files, as answers have them.
 struct Terms<'a>(&'a BackupTerms);
 struct Made<'a>(&'a MadeBackup);
-struct Listed<'a>(&'a Found);
+struct Listed<'a>(Result<&'a Found, &'a Problem>);
 pub(crate) struct Kept<'a>(pub(crate) &'a KeptBackups);
 
 answers! {
@@ -203,13 +205,15 @@ answers! {
         "OpensWith": kept.0.opens_with,
     }
     ListBackupsOutput: |listed| {
-        "Backups": Entries(&listed.backups, |found, to| to(Value::Object(&Listed(found)))),
+        "Backups": listed.backups.iter().map(Ok).chain(listed.problems.iter().map(Err)).map(Listed).collect::<Vec<_>>(),
     }
-    Listed<'_>: |found| {
-        "Name": found.0.name.to_string(),
-        "Bytes": found.0.bytes,
-        "AtMs": found.0.at.as_millis(),
-        "Whole": found.0.is_whole,
+    Listed<'_>: |listed| {
+        "Name": listed.0.map_or_else(|problem| &problem.file, |found| &found.file).display().to_string(),
+        "Bytes": listed.0.map_or(0, |found| found.bytes),
+        "AtMs": listed.0.map_or(0, |found| found.at.as_millis()),
+        "Whole": listed.0.is_ok_and(|found| found.is_whole),
+        "LogIndex": listed.0.ok().map(|found| found.name.index),
+        "Error": listed.0.err().map(|problem| problem.error.as_str()),
     }
     RewrapBackupOutput: |given| {
         "Keyring": given.keyring,
@@ -265,9 +269,9 @@ impl Administration for ListBackups {
         let schedule = schedule.ok_or_else(|| failed("There is no schedule of backups.".to_owned()))?;
         let place = place::of(&service.door, &schedule.terms).await.map_err(failed)?;
         let listed = tokio::time::timeout(limits::REQUEST_DEADLINE, place.list_of(service.replica().cluster())).await;
-        let backups =
+        let listing =
             listed.map_err(|_| ErrorCode::ServiceUnavailable)?.map_err(|error| failed(error.with_causes()))?;
-        Ok(ListBackupsOutput { backups })
+        Ok(ListBackupsOutput { backups: listing.backups, problems: listing.problems })
     }
 }
 
@@ -349,6 +353,9 @@ impl UseCase for PutBackupSchedule {
 impl Write for PutBackupSchedule {
     fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
         let mut terms = request.terms.clone();
+        if terms.extended_cron && Times::of(&terms).is_ok_and(|times| times.next_full(view.now).is_none()) {
+            return Err(ApiError::validation("full: the expression matches no time in the future"));
+        }
         if let Some(secret) = &request.credentials {
             // The cluster will read it for a caller that could not know the value otherwise.
             may_read(secret, view)?;
@@ -392,7 +399,7 @@ impl Write for RemoveBackupSchedule {
 fn terms(input: BackupScheduleInput) -> Result<BackupTerms, ApiError> {
     let given = |text: Option<String>| text.filter(|text| !text.is_empty()).map(Arc::<str>::from);
     let number = |number: Option<i64>| number.and_then(|number| u64::try_from(number).ok()).unwrap_or_default();
-    let terms = BackupTerms {
+    let mut terms = BackupTerms {
         to: input.place.unwrap_or_default().into(),
         endpoint: given(input.endpoint_url),
         region: given(input.region),
@@ -401,6 +408,7 @@ fn terms(input: BackupScheduleInput) -> Result<BackupTerms, ApiError> {
         full: given(input.full),
         every_seconds: input.every_seconds.map(|every| number(Some(every))),
         keep_seconds: number(input.keep_seconds),
+        extended_cron: false,
     };
     let refused = |why: &str| Err(ApiError::validation(why));
     let texts = [Some(&terms.to), terms.endpoint.as_ref(), terms.region.as_ref(), terms.full.as_ref()];
@@ -408,6 +416,7 @@ fn terms(input: BackupScheduleInput) -> Result<BackupTerms, ApiError> {
         return refused("schedule: a text is too long");
     }
     let times = Times::of(&terms).map_err(|invalid| ApiError::validation(format!("full: {invalid}")))?;
+    terms.extended_cron = times.has_extended_cron();
     if times.is_never() {
         return refused("schedule: it has no times; give full, every_seconds or both");
     }
@@ -467,6 +476,10 @@ mod tests {
         let taken =
             terms(BackupScheduleInput { full: text("cron(0 2 * * ? *)"), ..input("s3://backup/prod") }).unwrap();
         assert_eq!((&*taken.to, taken.every_seconds, taken.full.is_some()), ("s3://backup/prod", Some(300), true));
+        assert!(!taken.extended_cron);
+        for expression in ["cron(30 2 * * ? *)", "cron(0 2,14 * * ? *)", "cron(0 */6 * * ? *)", "0 2 * * *"] {
+            assert!(terms(BackupScheduleInput { full: text(expression), ..input("/backup") }).unwrap().extended_cron);
+        }
         terms(input("/backup")).unwrap();
         for (refused, why) in [
             (input("backup"), "place"),

@@ -165,6 +165,8 @@ pub struct ChangeKeyringOutput {
     pub kept_backups: u64,
     /// Kept backups that no provider of the keyring opens.
     pub need_old_providers: Vec<KeptBackups>,
+    /// Kept backups that some providers of the keyring open, but not all.
+    pub lack_new_providers: Vec<KeptBackups>,
 }
 
 /// The keyring of a node and what can open it.
@@ -253,6 +255,7 @@ answers! {
         "Shares": Entries(&changed.shares, |share, to| to(Value::SecretText(share))),
         "KeptBackups": changed.kept_backups,
         "NeedOldProviders": Entries(&changed.need_old_providers, |kept, to| to(Value::Object(&Kept(kept)))),
+        "LackNewProviders": Entries(&changed.lack_new_providers, |kept, to| to(Value::Object(&Kept(kept)))),
     }
     VerifyProvidersOutput: |verified| {
         "Reports": verified.reports,
@@ -479,9 +482,18 @@ impl Administration for ChangeKeyring {
             Ok(Applied::KeyringSet { revision }) => {
                 let shares = shares.iter().map(|share| Plaintext::copy_from(share.as_bytes())).collect();
                 let progress = published.state.backup_progress().map(Arc::as_ref);
-                let need_old_providers = progress.map(|progress| need_others(progress, &providers)).unwrap_or_default();
+                let (need_old_providers, lack_new_providers) =
+                    progress.map(|progress| with_other_providers(progress, &providers)).unwrap_or_default();
                 let kept_backups = kept_backups(progress);
-                Ok(ChangeKeyringOutput { revision, barrier_term, providers, shares, kept_backups, need_old_providers })
+                Ok(ChangeKeyringOutput {
+                    revision,
+                    barrier_term,
+                    providers,
+                    shares,
+                    kept_backups,
+                    need_old_providers,
+                    lack_new_providers,
+                })
             }
             Ok(_) => Err(ErrorCode::InternalService.into()),
             Err(Refusal::Api(error)) => Err(error),
@@ -490,12 +502,15 @@ impl Administration for ChangeKeyring {
     }
 }
 
-/// The kept backups that none of these providers opens.
-fn need_others(progress: &BackupProgress, providers: &[ProviderFacts]) -> Vec<KeptBackups> {
+/// Returns the kept backups that none of these providers opens, and those that only some of them open.
+fn with_other_providers(
+    progress: &BackupProgress,
+    providers: &[ProviderFacts],
+) -> (Vec<KeptBackups>, Vec<KeptBackups>) {
     let name = |provider: &ProviderFacts| ProviderName { kind: provider.id.kind, id: provider.id.id.clone() };
     let here: Vec<String> = providers.iter().map(|provider| provider_id(&name(provider))).collect();
-    let is_here = |provider: &Arc<str>| here.iter().any(|here| **here == **provider);
-    progress.kept.iter().filter(|kept| !kept.providers.iter().any(is_here)).cloned().collect()
+    let opening = |kept: &KeptBackups| here.iter().filter(|id| kept.providers.iter().any(|own| **own == ***id)).count();
+    progress.kept.iter().filter(|kept| opening(kept) < here.len()).cloned().partition(|kept| opening(kept) == 0)
 }
 
 /// Opens the root key with every provider that is at hand on this node.

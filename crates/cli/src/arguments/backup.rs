@@ -62,7 +62,7 @@ pub(crate) enum ScheduleCommand {
         /// A directory that all nodes share, such as a mounted one, or `s3://bucket/prefix`.
         #[arg(long, value_name = "DIR|s3://...")]
         to: String,
-        /// Times of day for full backups, in UTC: `cron(0 2 * * ? *)` for each night at two.
+        /// Times of full backups as a cron expression, in UTC: `cron(30 2 * * ? *)` or `30 2 * * *` for 02:30 every day.
         #[arg(long, value_name = "EXPRESSION", required_unless_present = "every")]
         full: Option<String>,
         /// Longest time between two backups, such as 5m or 12h. With --full, the backups between the full ones are

@@ -20,7 +20,7 @@ const SYSTEM_DATA_DIR: &str = "/var/lib/conclave/data";
 
 #[derive(Clone, Debug, Args)]
 pub struct RestoreArgs {
-    /// A backup, a directory of backups, or `s3://bucket/prefix`.
+    /// A backup file, a directory of backups, `s3://bucket/prefix`, or one object in a bucket.
     #[arg(value_name = "FILE|DIR|s3://...")]
     pub from: String,
     #[command(flatten)]
@@ -36,7 +36,8 @@ pub struct RestoreArgs {
     attended: AttendedArgs,
     #[command(flatten)]
     token: TokenArgs,
-    /// Opens everything, tells what would come back and what would not, and writes nothing.
+    /// Run every step except writing, and list what would be restored. Without --host, --dir or --data-dir, a running
+    /// cluster and unusable directories are reported but do not fail the check.
     #[arg(long)]
     pub check: bool,
     /// Continue without files that cannot be read or decrypted. If one of them is a newer backup, its changes are lost
@@ -106,6 +107,11 @@ impl std::fmt::Debug for Typed {
 }
 
 impl RestoreArgs {
+    /// Returns whether the options describe the node to create. Only `--check` and `--rehearse` may omit that.
+    pub fn names_a_node(&self) -> bool {
+        !self.hosts.is_empty() || self.dir.as_os_str() != SYSTEM_DIR || self.data_dir.as_os_str() != SYSTEM_DATA_DIR
+    }
+
     /// The address that the node takes requests of clients at.
     pub const fn client_listen(&self) -> SocketAddr {
         SocketAddr::new(self.bind, self.client_port)

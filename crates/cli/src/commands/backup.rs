@@ -8,14 +8,15 @@ use std::io::{BufReader, Write};
 use std::ops::ControlFlow;
 use std::path::Path;
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
-use backups::{BackupName, Found, OpenBackup, Pieces, Place, Stored, date, open_file, opens_with, replace};
+use backups::{BackupName, Found, OpenBackup, Pieces, Place, Problem, Stored, date, opens_with, replace};
 use bytes::Bytes;
 use client::Client;
 use client::backups::{Backup, ListBackupsRequest, ListedBackup, RewrapBackupRequest};
-use futures_util::{StreamExt, stream};
+use futures_util::{StreamExt, TryStreamExt, stream};
 use key_service::{Barrier, Keyring};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
@@ -26,11 +27,11 @@ use types::Timestamp;
 use self::words::time;
 use super::{block_on, connect};
 use crate::arguments::BackupCommand;
-use crate::failure::Usage;
 use crate::opening::OpeningArgs;
 use crate::output::{Output, Table, note};
+use crate::progress::Progress;
 use crate::stdio;
-use crate::store::{StoreArgs, place};
+use crate::store::{StoreArgs, locate, place};
 
 pub(super) use self::words::size;
 
@@ -50,8 +51,9 @@ pub(crate) fn run(command: BackupCommand, output: Output) -> anyhow::Result<()> 
             }
             BackupCommand::Check { file, opening, store } => check(&file, opening, &store, output).await,
             BackupCommand::List { place: Some(of), store, .. } => {
-                let found = place(&of, &store)?.list().await?;
-                list(found.iter().map(Row::from).collect(), output)
+                let listing = place(&of, &store)?.list().await?;
+                let problems = listing.problems.iter().map(Row::from);
+                list(listing.backups.iter().map(Row::from).chain(problems).collect(), output)
             }
             BackupCommand::List { place: None, connection, .. } => {
                 let listed = connect(&connection)?.backups().list_backups(ListBackupsRequest {}).await?;
@@ -65,16 +67,20 @@ pub(crate) fn run(command: BackupCommand, output: Output) -> anyhow::Result<()> 
 
 async fn create(client: &Client, place: Option<Place>, output: Output) -> anyhow::Result<()> {
     let began = Instant::now();
+    let progress = Progress::start();
+    progress.phase("writing the backup");
     let backup = client.create_backup().await?;
     let secrets = backup.secrets();
     let Some(place) = place else {
-        let made = to_stdout(backup).await?;
+        let made = to_stdout(backup, &progress).await?;
+        drop(progress);
         let text = made.lines(secrets, began.elapsed(), "written to its end").join("\n");
         // The output is the backup.
         note(&text);
         return Ok(());
     };
-    let Stored { name, header, sum } = place.put(pieces(backup), None).await?;
+    let Stored { name, header, sum } = place.put(with_progress(pieces(backup), &progress), None).await?;
+    drop(progress);
     let (made, took) = (Made { name, header, bytes: sum.bytes }, began.elapsed());
     output.print(&made.json(secrets, took), |out| {
         made.lines(secrets, took, "read back").iter().try_for_each(|line| writeln!(out, "{line}"))
@@ -92,6 +98,16 @@ fn pieces(backup: Backup) -> Pieces {
         }
     };
     stream::unfold(Some(backup), next).boxed()
+}
+
+/// Counts the pieces, and announces the read-back after the last one.
+fn with_progress(pieces: Pieces, progress: &Progress) -> Pieces {
+    let (meter, announce) = (progress.meter().clone(), progress.deferred_phase("reading it back"));
+    let end = stream::poll_fn(move |_| {
+        announce();
+        Poll::Ready(None)
+    });
+    pieces.inspect_ok(move |piece| meter.add(piece.len())).chain(end).boxed()
 }
 
 /// A backup that was made.
@@ -125,7 +141,7 @@ impl Made {
 }
 
 /// Writes a backup to stdout, and compares its hash on the way: it cannot be read back.
-async fn to_stdout(mut backup: Backup) -> anyhow::Result<Made> {
+async fn to_stdout(mut backup: Backup, progress: &Progress) -> anyhow::Result<Made> {
     let mut out = stdio::raw_stdout();
     let (mut hash, mut bytes, mut header, mut last) = (Sha256::new(), 0, None, Bytes::new());
     while let Some(piece) = backup.next().await? {
@@ -133,6 +149,7 @@ async fn to_stdout(mut backup: Backup) -> anyhow::Result<Made> {
             header = Some(BackupReader::begin(&piece[..])?.header().clone());
         }
         out.write_all(&piece)?;
+        progress.meter().add(piece.len());
         bytes += u64::try_from(piece.len())?;
         hash.update(&last);
         last = piece;
@@ -147,18 +164,6 @@ async fn to_stdout(mut backup: Backup) -> anyhow::Result<Made> {
     Ok(Made { name: BackupName::of(&header), header, bytes })
 }
 
-/// Opens a file on this machine or in a store.
-async fn open(file: &str, store: &StoreArgs) -> anyhow::Result<OpenBackup> {
-    let opened = if Place::is_bucket(file) {
-        let (of, name) = file.rsplit_once('/').context("it names no backup")?;
-        let name = BackupName::parse(name).ok_or_else(|| Usage(format!("{name} is the name of no backup")))?;
-        place(of, store)?.open(&name).await
-    } else {
-        open_file(Path::new(file)).await
-    };
-    opened.with_context(|| file.to_owned())
-}
-
 /// Reads a backup to its end. With a barrier it opens all records, and counts the secrets.
 fn read(backup: OpenBackup, barrier: Option<Arc<Barrier>>) -> anyhow::Result<(BackupSum, Option<u64>)> {
     let Some(barrier) = barrier else { return Ok((backup.finish()?, None)) };
@@ -171,12 +176,15 @@ fn read(backup: OpenBackup, barrier: Option<Arc<Barrier>>) -> anyhow::Result<(Ba
 }
 
 async fn check(file: &str, opening: OpeningArgs, store: &StoreArgs, output: Output) -> anyhow::Result<()> {
-    let backup = open(file, store).await?;
+    let ((place, name), progress) = (locate(file, store)?, Progress::start());
+    let backup = place.open(&name, progress.meter()).await.with_context(|| file.to_owned())?;
     let header = backup.header().clone();
     let barrier = if opening.is_given() { Some(Arc::new(opening.open(&header)?)) } else { None };
     let is_open = barrier.is_some();
+    progress.phase("checking the backup");
     let read = tokio::task::spawn_blocking(move || read(backup, barrier));
     let (sum, secrets) = read.await?.with_context(|| file.to_owned())?;
+    drop(progress);
     let full = BackupName::of(&header).full().map(|full| full.to_string());
     let opens_with = opens_with(&header.keyring);
     let json = json!({
@@ -209,6 +217,12 @@ async fn check(file: &str, opening: OpeningArgs, store: &StoreArgs, output: Outp
 /// A line of a listing.
 struct Row {
     name: String,
+    /// The error, if the file is unreadable.
+    facts: Result<Facts, String>,
+}
+
+#[derive(Clone, Copy)]
+struct Facts {
     bytes: u64,
     at: Timestamp,
     is_whole: bool,
@@ -216,24 +230,36 @@ struct Row {
 
 impl From<&Found> for Row {
     fn from(found: &Found) -> Self {
-        Self { name: found.name.to_string(), bytes: found.bytes, at: found.at, is_whole: found.is_whole }
+        let facts = Facts { bytes: found.bytes, at: found.at, is_whole: found.is_whole };
+        Self { name: found.file.display().to_string(), facts: Ok(facts) }
+    }
+}
+
+impl From<&Problem> for Row {
+    fn from(problem: &Problem) -> Self {
+        Self { name: problem.file.display().to_string(), facts: Err(problem.error.clone()) }
     }
 }
 
 impl From<&ListedBackup> for Row {
     fn from(listed: &ListedBackup) -> Self {
-        let (name, at) = (listed.name.clone(), Timestamp::from_millis(listed.at_ms));
-        Self { name, bytes: listed.bytes, at, is_whole: listed.whole }
+        let facts = Facts { bytes: listed.bytes, at: Timestamp::from_millis(listed.at_ms), is_whole: listed.whole };
+        Self { name: listed.name.clone(), facts: listed.error.clone().map_or(Ok(facts), Err) }
     }
 }
 
 fn list(rows: Vec<Row>, output: Output) -> anyhow::Result<()> {
-    let json =
-        |row: &Row| json!({ "name": row.name, "bytes": row.bytes, "at": told_time(row.at), "whole": row.is_whole });
+    let json = |Row { name, facts }: &Row| match facts {
+        Ok(facts) => json!({ "name": name, "bytes": facts.bytes, "at": told_time(facts.at), "whole": facts.is_whole }),
+        Err(error) => json!({ "name": name, "bytes": null, "at": null, "whole": false, "error": error }),
+    };
     let json: Vec<Value> = rows.iter().map(json).collect();
-    let cells = |row: &Row| {
-        let end = if row.is_whole { "" } else { "cut short: it is no backup" };
-        [row.name.clone(), told_time(row.at), size(row.bytes), end.to_owned()]
+    let cells = |Row { name, facts }: &Row| match facts {
+        Ok(facts) => {
+            let remark = if facts.is_whole { "" } else { "cut short: it is no backup" };
+            [name.clone(), told_time(facts.at), size(facts.bytes), remark.to_owned()]
+        }
+        Err(error) => [name.clone(), "-".to_owned(), "-".to_owned(), format!("unreadable: {error}")],
     };
     output.print_table(
         &json!({ "backups": json }),
@@ -255,7 +281,10 @@ async fn rewrap(client: &Client, file: &Path, output: Output) -> anyhow::Result<
     let keyring = Keyring::decode(&answer.keyring).context("the cluster's keyring cannot be read")?;
     let (day, opens_with) = (date(backup.header().at), opens_with(&keyring));
     let pieces = backup.rewrapped(keyring)?.map(|piece| piece.map(Bytes::from).map_err(|error| error.to_string()));
-    let sum = replace(file, stream::iter(pieces).boxed()).await?;
+    let progress = Progress::start();
+    progress.phase("rewriting the backup");
+    let sum = replace(file, with_progress(stream::iter(pieces).boxed(), &progress)).await?;
+    drop(progress);
     let json = json!({ "file": file.display().to_string(), "bytes": sum.bytes, "opens_with": opens_with });
     output.print(&json, |out| {
         writeln!(out, "{}: the backup of {day} opens with {opens_with}", file.display())?;

@@ -4,7 +4,7 @@ use std::io::{self, Write};
 
 use anyhow::Context;
 use backups::BackupName;
-use client::backups::{DescribeBackupsRequest, ListBackupsRequest};
+use client::backups::{DescribeBackupsRequest, ListBackupsRequest, ListedBackup};
 use client::{Client, Error, KeyRemains, NodeRemains, ShredStatus};
 use jiff::Timestamp;
 use serde_json::{Value, json};
@@ -15,10 +15,9 @@ const NO_BACKUPS: &str = "not configured";
 
 /// Prints what is left of a key.
 pub(super) async fn print(client: &Client, status: &ShredStatus, output: Output) -> anyhow::Result<()> {
-    let backups = match in_backups(client, status.destroyed_index).await {
+    let backups = match scheduled_backups(client).await {
         Ok(None) => NO_BACKUPS.to_owned(),
-        Ok(Some(0)) => "none of the scheduled ones has it".to_owned(),
-        Ok(Some(count)) => format!("{count} of the scheduled ones may have it"),
+        Ok(Some(backups)) => describe(&backups, status.destroyed_index),
         Err(error) => format!("unknown: {error}"),
     };
     let dates = [status.destroyed_ms, status.deletion_ms].map(|ms| ms.map(date).transpose());
@@ -49,14 +48,28 @@ pub(super) async fn print(client: &Client, status: &ShredStatus, output: Output)
     })
 }
 
-/// Number of the scheduled backups that are older than the end of the key; `None` without a schedule.
-async fn in_backups(client: &Client, destroyed_index: Option<u64>) -> Result<Option<usize>, Error> {
+/// Lists the schedule's destination. Returns `None` without a schedule.
+async fn scheduled_backups(client: &Client) -> Result<Option<Vec<ListedBackup>>, Error> {
     if client.backups().describe_backups(DescribeBackupsRequest {}).await?.schedule.is_none() {
         return Ok(None);
     }
-    let listed = client.backups().list_backups(ListBackupsRequest {}).await?;
-    let names = listed.backups.iter().filter_map(|backup| BackupName::parse(&backup.name));
-    Ok(Some(names.filter(|name| destroyed_index.is_none_or(|index| name.index <= index)).count()))
+    Ok(Some(client.backups().list_backups(ListBackupsRequest {}).await?.backups))
+}
+
+/// Counts the backups that may hold the key: those from before its destruction, and all unreadable files.
+fn describe(backups: &[ListedBackup], destroyed_index: Option<u64>) -> String {
+    let may_have_key = |backup: &&ListedBackup| {
+        // Nodes before 0.3 report only the name.
+        let from_name = || BackupName::parse(&backup.name).filter(|_| backup.error.is_none()).map(|name| name.index);
+        backup.log_index.or_else(from_name).zip(destroyed_index).is_none_or(|(index, destroyed)| index <= destroyed)
+    };
+    let unreadable =
+        |backup: &ListedBackup| Some(format!("; {} is unreadable: {}", backup.name, backup.error.as_ref()?));
+    let unreadable: String = backups.iter().filter_map(unreadable).collect();
+    match backups.iter().filter(may_have_key).count() {
+        0 => "none of the scheduled ones has it".to_owned(),
+        count => format!("{count} of the scheduled ones may have it{unreadable}"),
+    }
 }
 
 fn date(ms: u64) -> anyhow::Result<String> {
@@ -98,4 +111,26 @@ fn node_line(out: &mut dyn Write, NodeRemains { id, result }: &NodeRemains) -> i
 
 const fn is_none(remains: &KeyRemains) -> bool {
     !remains.log && !remains.checkpoints && !remains.snapshot && remains.set_aside == 0
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn renamed_and_unreadable_backups_may_have_the_key() {
+        const NEWER: &str = "conclave-7f0c1c9e-e1-i99.backup";
+        let listed = |name: &str, log_index, error: Option<&str>| {
+            let error = error.map(str::to_owned);
+            describe(&[ListedBackup { name: name.to_owned(), log_index, error, ..ListedBackup::default() }], Some(10))
+        };
+        for log_index in [Some(99), None] {
+            assert_eq!(listed(NEWER, log_index, None), "none of the scheduled ones has it");
+        }
+        for name in ["monday.backup", NEWER] {
+            assert_eq!(listed(name, Some(5), None), "1 of the scheduled ones may have it");
+        }
+        let expected = format!("1 of the scheduled ones may have it; {NEWER} is unreadable: Permission denied");
+        assert_eq!(listed(NEWER, None, Some("Permission denied")), expected);
+    }
 }

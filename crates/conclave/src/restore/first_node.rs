@@ -14,6 +14,7 @@ use cli::ownership::own_id;
 use consensus::{Clock, HalfMade, Member, OpenedAuthority, Remains, found_node, trusted_authorities};
 use key_service::{Barrier, Keyring, SealedKind};
 use net::pki::{CertificateAuthority, Issued};
+use rustix::fs::{Access, access};
 use state::{Authority, AuthorityRole, Found, Level, Lineage, State};
 use types::{ClusterId, NodeId};
 
@@ -122,6 +123,16 @@ impl Beginning {
         Ok(Self { cluster, keyring, barrier, state, remains, clients, keyfile, token, has_new_authority, audit })
     }
 
+    /// Issues the node's certificates as [`Self::write`] does, and discards them.
+    ///
+    /// # Errors
+    /// An invalid host name, or a CA that cannot sign.
+    pub(super) fn check(&self, args: &RestoreArgs) -> anyhow::Result<()> {
+        let placeholder = ["localhost".to_owned()];
+        let hosts = if args.hosts.is_empty() { &placeholder[..] } else { &args.hosts[..] };
+        self.certificates(self.remains.next_id(), hosts).map(drop)
+    }
+
     /// Writes the node into directories that are empty. A command that is cut off leaves them so that no node starts
     /// there.
     ///
@@ -130,7 +141,6 @@ impl Beginning {
     pub(super) fn write(&self, args: &RestoreArgs) -> anyhow::Result<Made> {
         let (dir, data_dir) = (std::path::absolute(&args.dir)?, std::path::absolute(&args.data_dir)?);
         let owners = [owner(&dir), owner(&data_dir)];
-        let is_example = |path: &Path| fs::read(path).is_ok_and(|content| content == EXAMPLE);
         let half_made = HalfMade::begin(&data_dir, &[&dir], is_example)?;
         let made = self.write_into(&dir, &data_dir, args);
         let made = made.and_then(|made| {
@@ -212,6 +222,25 @@ impl Beginning {
     }
 }
 
+/// Checks that [`Beginning::write`] can use the node's directories, without changing them.
+///
+/// # Errors
+/// A directory is not empty or not writable.
+pub(super) fn check_directories(args: &RestoreArgs) -> anyhow::Result<()> {
+    let (dir, data_dir) = (std::path::absolute(&args.dir)?, std::path::absolute(&args.data_dir)?);
+    HalfMade::check(&data_dir, &[&dir], is_example)?;
+    for target in [&dir, &data_dir] {
+        let existing = target.ancestors().find(|path| fs::symlink_metadata(path).is_ok()).unwrap_or(target);
+        access(existing, Access::WRITE_OK | Access::EXEC_OK)
+            .with_context(|| format!("cannot write into {}", existing.display()))?;
+    }
+    Ok(())
+}
+
+fn is_example(path: &Path) -> bool {
+    fs::read(path).is_ok_and(|content| content == EXAMPLE)
+}
+
 /// The terms of a keyring for nodes that have an older one, each sealed under the one before it. The saved state has
 /// such a chain too, which lacks the terms of a keyring that was put into the backup later.
 fn chain_of(keyring: &Keyring, barrier: &Barrier) -> anyhow::Result<Vec<u8>> {
@@ -247,7 +276,7 @@ fn begin_authorities(state: &mut State, barrier: &Barrier, clients: &Clients) ->
 }
 
 /// The regions of the configuration. Without a choice they are those with secrets, the one with the most first.
-fn regions_of(state: &State, args: &RestoreArgs) -> anyhow::Result<Vec<String>> {
+pub(super) fn regions_of(state: &State, args: &RestoreArgs) -> anyhow::Result<Vec<String>> {
     if !args.regions.is_empty() {
         return Ok(regions(&args.regions)?.iter().map(|region| region.as_str().to_owned()).collect());
     }

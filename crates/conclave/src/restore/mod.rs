@@ -27,7 +27,8 @@ use std::path::Path;
 
 use anyhow::Context;
 use cli::RestoreArgs;
-use cli::output::Output;
+use cli::output::{Output, warn};
+use cli::progress::Progress;
 use consensus::Clock;
 use serde_json::json;
 use state::State;
@@ -55,24 +56,30 @@ pub(crate) fn run(args: &RestoreArgs, output: Output) -> anyhow::Result<()> {
 async fn restore(args: &RestoreArgs, output: Output) -> anyhow::Result<()> {
     let now = SystemClock.now();
     let sources = sources::choose(args).await?;
-    let mut states = opened::open(&sources, args).await?;
-    let place = match &sources.chosen {
-        sources::Source::File(path) => backups::Place::around(path),
-        sources::Source::Stored(place, _) => place.clone(),
-    };
-    states.audit = Box::pin(AuditRestore::read(&place, &states, args, now)).await?.into();
+    let progress = Progress::start();
+    let mut states = Box::pin(opened::open(&sources, args, &progress)).await?;
+    progress.phase("reading the audit trail");
+    states.audit = Box::pin(AuditRestore::read(&sources.place, &states, args, now)).await?.into();
     let mut state = one_of(&states)?;
-    let mut summary = Summary::of(&states, &state, args.revive, now);
+    let mut summary = Summary::of(&states, &state, first_node::regions_of(&state, args)?, args.revive, now);
     if args.revoke_credentials {
         summary.revoked = Some(Revoked::apply(&mut state, &args.kept_root_certificates)?);
     }
     if args.rehearse {
+        // The rehearsal uses a CA of its own, but must not pass where a restore would fail.
+        Clients::find(args, &state)?;
+        drop(progress);
+        states.passed_over.iter().for_each(|reason| warn(&format!("passed over {reason}")));
         return rehearsal::run(args, &states, &state, output).await;
     }
     if args.check {
+        summary.blockers = Box::pin(prepare(args, &sources, &states, state)).await?.blockers;
+        drop(progress);
         return output.print(&summary.json(), |out| summary.write(out));
     }
+    progress.phase("writing the node");
     let (beginning, made, silent) = Box::pin(make(args, &sources, &states, state)).await?;
+    drop(progress);
     tell(args, &summary, &beginning, &made, &silent, output)
 }
 
@@ -83,18 +90,42 @@ async fn make(
     states: &States,
     state: State,
 ) -> anyhow::Result<(Beginning, Made, Vec<String>)> {
+    let Prepared { beginning, silent, .. } = Box::pin(prepare(args, sources, states, state)).await?;
+    let made = beginning.write(args)?;
+    Ok((beginning, made, silent))
+}
+
+/// A restore that only remains to be written.
+struct Prepared {
+    beginning: Beginning,
+    /// Addresses of the old members that did not respond.
+    silent: Vec<String>,
+    /// The reasons why a restore would fail on this machine right now. Only a `--check` that names no node gets this
+    /// far with any: it verifies backups, also next to a running cluster.
+    blockers: Vec<String>,
+}
+
+/// Runs every step of a restore that writes nothing. `--check` stops after this.
+async fn prepare(args: &RestoreArgs, sources: &Sources, states: &States, state: State) -> anyhow::Result<Prepared> {
     let clients = Clients::find(args, &state)?;
     let (beginning, silent) = if args.as_new_cluster {
         let at_hand = states.keys.at_hand(&states.newest().header.keyring)?;
         let (keyfile, token) = (args.keyfile.clone(), args.token()?);
-        (Beginning::of_another(states, &state, &at_hand.refs(), clients, keyfile, token)?, Vec::new())
+        (Beginning::of_another(states, &state, &at_hand.refs(), clients, keyfile, token)?, Ok(Vec::new()))
     } else {
         let (cluster, remains) = (states.newest().header.cluster, states.remains()?);
-        let silent = old_members::must_be_gone(cluster, &remains, &state, &clients.trusted).await?;
+        let silent = old_members::must_be_gone(cluster, &remains, &state, &clients.trusted).await;
         (Beginning::of_same(states, state, sources.last(), clients, args)?, silent)
     };
-    let made = beginning.write(args)?;
-    Ok((beginning, made, silent))
+    beginning.check(args)?;
+    let directories = first_node::check_directories(args);
+    if args.names_a_node() {
+        let silent = silent?;
+        return directories.map(|()| Prepared { beginning, silent, blockers: Vec::new() });
+    }
+    let errors = silent.as_ref().err().into_iter().chain(directories.as_ref().err());
+    let blockers = errors.map(|error| format!("{error:#}")).collect();
+    Ok(Prepared { beginning, silent: silent.unwrap_or_default(), blockers })
 }
 
 /// The state that a restore begins with: the secrets of the chosen backup, and all else of the newest one.

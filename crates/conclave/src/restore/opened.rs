@@ -3,11 +3,11 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use anyhow::Context;
-use backups::{OpenBackup, opens_with};
+use backups::{Meter, OpenBackup, opens_with};
 use cli::failure::Usage;
 use cli::opening::{keyfile, unseal};
 use cli::operator::Token;
+use cli::progress::Progress;
 use cli::{RestoreArgs, Typed};
 use consensus::Remains;
 use key_service::{Barrier, Keyring, Unsealed};
@@ -18,8 +18,11 @@ use storage::backup::BackupHeader;
 use types::Plaintext;
 
 use super::audit::AuditRestore;
-use super::sources::{Source, Sources};
+use super::sources::{Position, SKIP_ADVICE, Source, Sources};
 use crate::server::AtHand;
+
+const UNKNOWN_ANCESTRY: &str = "the cluster was restored more than once since the chosen backup, and this one does \
+                                not record whether it descends from it";
 
 /// A keyfile, a token, and what was typed in.
 pub(super) struct Keys {
@@ -47,7 +50,7 @@ pub(super) struct States {
     pub(super) unsealed: Unsealed,
     /// Provider that has opened them.
     pub(super) keys: Keys,
-    /// The reasons why later backups do not count.
+    /// The files that were not used although they may be newer, with the reasons.
     pub(super) passed_over: Vec<String>,
 }
 
@@ -117,36 +120,134 @@ fn lineage_of(header: &BackupHeader) -> Option<Lineage> {
     (lineage != header.cluster.0).then_some(Lineage(lineage))
 }
 
-/// Opens the backup that was chosen, and the newest one that tells what has ended since.
+/// Opens the chosen backup, and the newest one that descends from it.
 ///
 /// # Errors
-/// A chosen backup that does not open, or is damaged. A newer one is passed over then.
-pub(super) async fn open(sources: &Sources, args: &RestoreArgs) -> anyhow::Result<States> {
-    let chosen = sources.chosen.open().await?;
-    let keys = Keys::of(args, &chosen.header().keyring)?;
-    let mut passed_over = Vec::new();
-    let newer = if args.revive { &[][..] } else { &sources.newer[..] };
-    for source in newer {
-        match newer_state(source, &keys, chosen.header()).await {
-            Ok((newest, unsealed)) => {
-                let chosen = read_older(chosen, &keys, &unsealed).await.with_context(|| sources.chosen.to_string())?;
-                return Ok(States { audit: Arc::default(), chosen, newest: Some(newest), unsealed, keys, passed_over });
-            }
-            Err(error) => passed_over.push(format!("{source}: {error:#}")),
+/// No backup can be used. Without `--skip-unreadable`, also if an older backup would have to replace an unusable one.
+pub(super) async fn open(sources: &Sources, args: &RestoreArgs, progress: &Progress) -> anyhow::Result<States> {
+    let mut failures = Failures { may_skip: args.skip_unreadable, all: Vec::new() };
+    let mut entered = None;
+    for source in &sources.candidates {
+        if let Some(found) = &source.listed {
+            failures.allow_fallback_to(found.position())?;
         }
+        let backup = match sources.open(source, progress.meter()).await {
+            Ok(backup) => backup,
+            Err(error) => {
+                failures.add(source, &error);
+                continue;
+            }
+        };
+        let keys = entered.take().map_or_else(|| Keys::of(args, &backup.header().keyring), Ok)?;
+        progress.phase("reading backups");
+        let mut unrelated = Vec::new();
+        let newest = match args.revive {
+            true => None,
+            false => {
+                let chosen = backup.header().clone();
+                newest_descendant(sources, &chosen, &keys, progress.meter(), &mut failures, &mut unrelated).await?
+            }
+        };
+        match read_chosen(backup, &keys, newest).await {
+            Ok((chosen, newest, unsealed)) => {
+                let failed = failures.all.into_iter().map(|failure| failure.text);
+                let passed_over = sources.skipped.iter().cloned().chain(failed).chain(unrelated).collect();
+                return Ok(States { audit: Arc::default(), chosen, newest, unsealed, keys, passed_over });
+            }
+            Err(error) => failures.add(source, &error),
+        }
+        entered = Some(keys);
     }
-    let unsealed = keys.unseal(chosen.header())?;
-    let chosen = read(chosen, shared(&unsealed)?).await.with_context(|| sources.chosen.to_string())?;
-    Ok(States { audit: Arc::default(), chosen, newest: None, unsealed, keys, passed_over })
+    let is_candidate = |failure: &&Failure| sources.candidates.iter().any(|source| source.file == failure.file);
+    let first = failures.all.iter().find(is_candidate).map(|failure| failure.text.clone());
+    Err(anyhow::Error::msg(first.unwrap_or_else(|| "there is no backup".to_owned())))
 }
 
-async fn newer_state(source: &Source, keys: &Keys, chosen: &BackupHeader) -> anyhow::Result<(Opened, Unsealed)> {
-    let reader = source.open().await?;
+/// The backups that could not be used.
+struct Failures {
+    may_skip: bool,
+    all: Vec<Failure>,
+}
+
+struct Failure {
+    file: PathBuf,
+    position: Option<Position>,
+    text: String,
+}
+
+impl Failures {
+    fn add(&mut self, source: &Source, error: &anyhow::Error) {
+        let (file, position) = (source.file.clone(), source.listed.as_ref().map(backups::Found::position));
+        self.all.push(Failure { text: format!("{}: {error:#}", file.display()), file, position });
+    }
+
+    /// Refuses to replace a failed backup with an older one. An intact copy of the same state loses nothing.
+    fn allow_fallback_to(&self, position: Position) -> anyhow::Result<()> {
+        match self.all.iter().find(|failure| failure.position > Some(position)) {
+            Some(failure) if !self.may_skip => anyhow::bail!("{}. {SKIP_ADVICE}", failure.text),
+            _ => Ok(()),
+        }
+    }
+}
+
+/// Reads the newest backup that descends from `chosen`. Adds a line to `unrelated` for each epoch that does not.
+async fn newest_descendant(
+    sources: &Sources,
+    chosen: &BackupHeader,
+    keys: &Keys,
+    meter: &Meter,
+    failures: &mut Failures,
+    unrelated: &mut Vec<String>,
+) -> anyhow::Result<Option<(Opened, Unsealed)>> {
+    // All backups of an epoch have the same ancestors, so one of them is enough to rule it out.
+    let mut ruled_out = Vec::new();
+    for found in sources.newer_than(chosen) {
+        if ruled_out.contains(&found.founding) || failures.all.iter().any(|failure| failure.file == found.file) {
+            continue;
+        }
+        failures.allow_fallback_to(found.position())?;
+        let source = Source::from(found);
+        let read = async { read_with_own_keyring(sources.open(&source, meter).await?, keys).await };
+        let (opened, unsealed) = match read.await {
+            Ok(read) => read,
+            Err(error) => {
+                failures.add(&source, &error);
+                continue;
+            }
+        };
+        match opened.state.descends_from(lineage_of(chosen), chosen.index) {
+            Some(true) => return Ok(Some((opened, unsealed))),
+            Some(false) => unrelated.push(format!(
+                "{} and the rest of epoch {}: the cluster was restored in between, from a state before the chosen one",
+                found.file.display(),
+                found.founding.epoch
+            )),
+            None => failures.add(&source, &anyhow::Error::msg(UNKNOWN_ANCESTRY)),
+        }
+        ruled_out.push(found.founding);
+    }
+    failures.allow_fallback_to((chosen.founding.epoch, chosen.index))?;
+    Ok(None)
+}
+
+/// Reads the chosen backup. Returns it with the newest one, and the keys of the newer of the two.
+async fn read_chosen(
+    backup: OpenBackup,
+    keys: &Keys,
+    newest: Option<(Opened, Unsealed)>,
+) -> anyhow::Result<(Opened, Option<Opened>, Unsealed)> {
+    Ok(match newest {
+        Some((newest, unsealed)) => (read_older(backup, keys, &unsealed).await?, Some(newest), unsealed),
+        None => {
+            let (chosen, unsealed) = read_with_own_keyring(backup, keys).await?;
+            (chosen, None, unsealed)
+        }
+    })
+}
+
+async fn read_with_own_keyring(reader: OpenBackup, keys: &Keys) -> anyhow::Result<(Opened, Unsealed)> {
     let unsealed = keys.unseal(reader.header())?;
-    let opened = read(reader, shared(&unsealed)?).await?;
-    let descends = opened.state.descends_from(lineage_of(chosen), chosen.index);
-    anyhow::ensure!(descends, "the cluster was restored in between, from a state before the chosen one");
-    Ok((opened, unsealed))
+    Ok((read(reader, shared(&unsealed)?).await?, unsealed))
 }
 
 /// Reads a backup with the terms of a newer one, or with its own keyring if some of its terms are retired by now.
@@ -154,8 +255,7 @@ async fn read_older(reader: OpenBackup, keys: &Keys, newer: &Unsealed) -> anyhow
     if reader.must_be_sealed_by(&newer.barrier).is_ok() {
         return read(reader, shared(newer)?).await;
     }
-    let unsealed = keys.unseal(reader.header())?;
-    read(reader, shared(&unsealed)?).await
+    Ok(read_with_own_keyring(reader, keys).await?.0)
 }
 
 /// The terms of a keyring, for threads that share them.

@@ -1,131 +1,167 @@
-//! The backups that a restore begins with: the one that was asked for, and newer ones that tell what has ended since.
+//! Finds the backups of a restore: the requested one, and newer ones that record later revocations.
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::fs;
+use std::path::PathBuf;
 
 use anyhow::Context;
-use backups::{BackupName, OpenBackup, Place, open_file};
+use backups::{BackupName, Found, Listing, Meter, OpenBackup, Place};
 use cli::RestoreArgs;
 use cli::failure::Usage;
-use cli::store::place;
+use cli::store::{locate, place};
+use storage::backup::{BackupError, BackupHeader};
 
-/// A backup that can be read.
-#[derive(Clone, Debug)]
-pub(super) enum Source {
-    File(PathBuf),
-    Stored(Place, BackupName),
-}
+/// The remedy for any file that cannot be used.
+pub(super) const SKIP_ADVICE: &str = "Fix that, or pass --skip-unreadable to restore without it: its changes are then \
+                                      lost, and credentials that it revokes work again";
+
+/// The epoch and the log index of a backup.
+pub(super) type Position = (u64, u64);
 
 /// The backups of a restore.
 #[derive(Debug)]
 pub(super) struct Sources {
-    /// The one whose secrets come back.
-    pub(super) chosen: Source,
-    /// Later ones of the same cluster, the newest first.
-    pub(super) newer: Vec<Source>,
+    /// The directory or the bucket prefix that holds the backups.
+    pub(super) place: Place,
+    /// The file whose secrets are restored, followed by its fallbacks from newest to oldest. Never empty.
+    pub(super) candidates: Vec<Source>,
+    /// The files that `--skip-unreadable` has skipped, with their errors.
+    pub(super) skipped: Vec<String>,
+    /// All backups of the cluster, the oldest first.
+    backups: Vec<Found>,
+}
+
+/// A backup file.
+#[derive(Debug)]
+pub(super) struct Source {
+    pub(super) file: PathBuf,
+    /// Absent for the file that the operator has named.
+    pub(super) listed: Option<Found>,
+}
+
+impl From<&Found> for Source {
+    fn from(found: &Found) -> Self {
+        Self { file: found.file.clone(), listed: Some(found.clone()) }
+    }
 }
 
 impl Sources {
-    /// The highest epoch and the highest log index that the names of backups tell of.
-    pub(super) fn last(&self) -> (u64, u64) {
-        let names = self.newer.iter().chain([&self.chosen]).filter_map(|source| match source {
-            Source::Stored(_, name) => Some(name),
-            Source::File(_) => None,
-        });
-        names.fold((0, 0), |(epoch, index), name| (epoch.max(name.epoch), index.max(name.index)))
+    /// Returns the highest epoch and the highest log index of any backup.
+    pub(super) fn last(&self) -> Position {
+        let positions = self.backups.iter().map(Found::position);
+        positions.fold((0, 0), |(epoch, index), position| (epoch.max(position.0), index.max(position.1)))
     }
-}
 
-impl Source {
-    /// Opens the backup, and reads its header.
+    /// Returns the backups after `chosen`, the newest first.
+    pub(super) fn newer_than(&self, chosen: &BackupHeader) -> Vec<&Found> {
+        self.backups.iter().rev().filter(|found| found.position() > (chosen.founding.epoch, chosen.index)).collect()
+    }
+
+    /// Opens a backup and reads its header.
     ///
     /// # Errors
-    /// A file that cannot be read, or is no backup.
-    pub(super) async fn open(&self) -> anyhow::Result<OpenBackup> {
-        let opened = match self {
-            Self::File(path) => open_file(path).await,
-            Self::Stored(place, name) => place.open(name).await,
-        };
-        opened.with_context(|| self.to_string())
+    /// The file cannot be read, is not a backup, or is known to be truncated.
+    pub(super) async fn open(&self, source: &Source, meter: &Meter) -> anyhow::Result<OpenBackup> {
+        if let Some(truncated) = source.listed.as_ref().filter(|found| !found.is_whole) {
+            return Err(BackupError::Cut(truncated.bytes).into());
+        }
+        Ok(self.place.open(&source.file, meter).await?)
     }
 }
 
-impl std::fmt::Display for Source {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Self::File(path) => path.display().fmt(f),
-            Self::Stored(_, name) => name.fmt(f),
+/// Finds the backups that the command line names.
+///
+/// # Errors
+/// The destination has no backups, backups of several clusters, or unreadable files.
+pub(super) async fn choose(args: &RestoreArgs) -> anyhow::Result<Sources> {
+    if Place::is_bucket(&args.from) {
+        return of_bucket(args).await;
+    }
+    let metadata = fs::metadata(&args.from).with_context(|| format!("cannot read {}", args.from))?;
+    if metadata.is_dir() {
+        let place = place(&args.from, &args.store)?;
+        let listing = place.list().await?;
+        return of_destination(place, listing, args);
+    }
+    let (place, file) = locate(&args.from, &args.store)?;
+    if !metadata.is_file() {
+        // A pipe can be read only once, and has no neighbors.
+        return of_named(place, file, Listing::default(), args);
+    }
+    let backup = place.open(&file, &Meter::default()).await.with_context(|| args.from.clone())?;
+    with_neighbors(place, file, backup, args).await
+}
+
+/// An address in a bucket is a prefix if there are backups under it, and otherwise an object.
+async fn of_bucket(args: &RestoreArgs) -> anyhow::Result<Sources> {
+    let prefix = place(&args.from, &args.store)?;
+    let listed = match prefix.list().await {
+        Ok(listing) if listing != Listing::default() => return of_destination(prefix, listing, args),
+        listed => listed,
+    };
+    let Ok((place, object)) = locate(&args.from, &args.store) else { return of_destination(prefix, listed?, args) };
+    match place.open(&object, &Meter::default()).await {
+        Ok(backup) => with_neighbors(place, object, backup, args).await,
+        Err(error) => Err(anyhow::Error::new(error).context(match listed {
+            Ok(_) => format!("{} has no backup under it, and cannot be read as one", args.from),
+            Err(error) => format!("cannot list {} ({}), nor read it as a backup", args.from, error.with_causes()),
+        })),
+    }
+}
+
+async fn with_neighbors(
+    place: Place,
+    file: PathBuf,
+    backup: OpenBackup,
+    args: &RestoreArgs,
+) -> anyhow::Result<Sources> {
+    let cluster = backup.header().cluster;
+    drop(backup);
+    match place.list_of(cluster).await {
+        Ok(listing) => of_named(place, file, listing, args),
+        Err(error) => {
+            let error = format!("cannot look for newer backups next to {}: {}", args.from, error.with_causes());
+            anyhow::ensure!(args.skip_unreadable, "{error}. {SKIP_ADVICE}");
+            Ok(Sources { skipped: vec![error], ..of_named(place, file, Listing::default(), args)? })
         }
     }
 }
 
-/// Finds the backups that the command line means.
-///
-/// # Errors
-/// A place without backups, or with those of several clusters.
-pub(super) async fn choose(args: &RestoreArgs) -> anyhow::Result<Sources> {
-    let path = Path::new(&args.from);
-    if Place::is_bucket(&args.from) || path.is_dir() {
-        return of_place(place(&args.from, &args.store)?, args).await;
-    }
+fn of_named(place: Place, file: PathBuf, listing: Listing, args: &RestoreArgs) -> anyhow::Result<Sources> {
     if args.at.is_some() {
         return Err(Usage("--at chooses among the backups of a directory: name that, and not a file".to_owned()).into());
     }
-    let name = path.file_name().and_then(|name| BackupName::parse(name.to_str()?));
-    let place = Place::around(path);
-    let newer = match name {
-        Some(name) if path.exists() => newer_than(&place, &whole_names(&place).await?, &name),
-        _ => Vec::new(),
-    };
-    Ok(Sources { chosen: Source::File(path.to_owned()), newer })
+    let skipped = skipped(&listing, args)?;
+    Ok(Sources { place, candidates: vec![Source { file, listed: None }], skipped, backups: listing.backups })
 }
 
-async fn of_place(place: Place, args: &RestoreArgs) -> anyhow::Result<Sources> {
-    let names = whole_names(&place).await?;
-    let clusters: BTreeSet<&str> = names.iter().map(|name| name.cluster.as_str()).collect();
+fn of_destination(place: Place, listing: Listing, args: &RestoreArgs) -> anyhow::Result<Sources> {
+    let skipped = skipped(&listing, args)?;
+    let Some(first) = listing.backups.first() else {
+        let problems = listing.problem_summary().map(|problems| format!(" that can be read: {problems}"));
+        anyhow::bail!("{} has no backup{}", args.from, problems.unwrap_or_default());
+    };
+    let clusters: BTreeSet<[u8; 16]> = listing.backups.iter().map(|found| found.cluster.0).collect();
     anyhow::ensure!(
-        clusters.len() < 2,
+        clusters.len() == 1,
         "{} has backups of the clusters {}: name one of the files",
         args.from,
-        clusters.into_iter().collect::<Vec<_>>().join(", ")
+        clusters.into_iter().map(types::ClusterId).map(BackupName::short).collect::<Vec<_>>().join(", ")
     );
-    let newest = names.last().with_context(|| format!("{} has no backup", args.from))?;
-    let chosen = match args.at {
-        None => newest,
-        Some(at) => {
-            let last = place.last_until(&names, at).await?;
-            let first = names.first().map(ToString::to_string).unwrap_or_default();
-            last.with_context(|| format!("all backups are later than that; {first} is the first one"))?
-        }
-    };
-    let newer = newer_than(&place, &names, chosen);
-    Ok(Sources { chosen: Source::Stored(place, chosen.clone()), newer })
+    let in_time = listing.backups.iter().rev().filter(|found| args.at.is_none_or(|at| found.at <= at));
+    let candidates: Vec<Source> = in_time.map(Source::from).collect();
+    anyhow::ensure!(
+        !candidates.is_empty(),
+        "all backups are later than that; {} is the first one",
+        first.file.display()
+    );
+    Ok(Sources { place, candidates, skipped, backups: listing.backups })
 }
 
-/// The names of the backups that were not cut, in the order of the cluster's history.
-async fn whole_names(place: &Place) -> anyhow::Result<Vec<BackupName>> {
-    let found = place.list().await?;
-    Ok(found.into_iter().filter(|found| found.is_whole).map(|found| found.name).collect())
-}
-
-fn newer_than(place: &Place, names: &[BackupName], chosen: &BackupName) -> Vec<Source> {
-    let newer = names.iter().rev().filter(|name| name.cluster == chosen.cluster && *name > chosen);
-    newer.map(|name| Source::Stored(place.clone(), name.clone())).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn name(cluster: &str, epoch: u64, index: u64) -> BackupName {
-        BackupName { cluster: cluster.to_owned(), epoch, index, since: None }
+/// Returns the unreadable files if the operator has agreed to skip them. Any of them may be the newest backup.
+fn skipped(listing: &Listing, args: &RestoreArgs) -> anyhow::Result<Vec<String>> {
+    if let Some(problems) = listing.problem_summary().filter(|_| !args.skip_unreadable) {
+        anyhow::bail!("a file that may be a newer backup is unreadable: {problems}. {SKIP_ADVICE}");
     }
-
-    #[test]
-    fn newer_backups_are_of_the_same_cluster_and_come_with_the_newest_first() {
-        let names = [name("a", 1, 5), name("a", 1, 9), name("a", 2, 1), name("b", 9, 9)];
-        let newer = newer_than(&Place::Directory("/".into()), &names, &names[0]);
-        let names: Vec<_> = newer.iter().map(ToString::to_string).collect();
-        assert_eq!(names, ["conclave-a-e2-i1.backup", "conclave-a-e1-i9.backup"]);
-    }
+    Ok(listing.problems.iter().map(ToString::to_string).collect())
 }

@@ -35,12 +35,16 @@ pub(super) struct Summary {
     /// Present with `--revoke-credentials`.
     pub(super) revoked: Option<Revoked>,
     passed_over: Vec<String>,
+    /// The regions of the new configuration; the first one is the default.
+    regions: Vec<String>,
+    /// The reasons why a restore would fail on this machine right now.
+    pub(super) blockers: Vec<String>,
     now: Timestamp,
 }
 
 impl Summary {
     /// Compares the states, of which `state` is made.
-    pub(super) fn of(states: &States, state: &State, revives: bool, now: Timestamp) -> Self {
+    pub(super) fn of(states: &States, state: &State, regions: Vec<String>, revives: bool, now: Timestamp) -> Self {
         let (header, chosen) = (&states.chosen.header, &states.chosen.state);
         let due = state.due(now).count() + state.keys_due(now).count() + state.accounts_due(now).count();
         Self {
@@ -59,6 +63,8 @@ impl Summary {
             revives,
             revoked: None,
             passed_over: states.passed_over.clone(),
+            regions,
+            blockers: Vec::new(),
             now,
         }
     }
@@ -86,6 +92,8 @@ impl Summary {
             "passed_over": self.passed_over,
             "revoked": self.revoked.as_ref().map(Revoked::json),
             "settings_not_restored": NOT_RESTORED,
+            "regions": self.regions,
+            "blockers": self.blockers,
         })
     }
 
@@ -132,7 +140,14 @@ impl Summary {
         writeln!(out, "held          {rotations} under way, {deletions} that {is} due")?;
         let sections = NOT_RESTORED.map(|section| format!("[{section}]")).join(", ");
         writeln!(out, "not restored  node settings: copy {sections} into conclave.toml")?;
-        writeln!(out, "              until then, egress allow lists, audit sinks and alarm delivery are off")
+        writeln!(out, "              until then, egress allow lists, audit sinks and alarm delivery are off")?;
+        let regions = self.regions.join(", ");
+        writeln!(
+            out,
+            "not restored  region list: the node serves {regions}; the first is the default. Set with --region"
+        )?;
+        writeln!(out, "not restored  STS and console sessions: clients must sign in again")?;
+        self.blockers.iter().try_for_each(|blocker| writeln!(out, "blocked       a restore here would fail: {blocker}"))
     }
 
     /// A time of today without its date.
@@ -203,6 +218,8 @@ mod tests {
             revives: false,
             revoked: None,
             passed_over: Vec::new(),
+            regions: vec!["eu-central-1".to_owned(), "us-east-1".to_owned()],
+            blockers: Vec::new(),
             now: time(9, 0, 0),
         };
         let told = |summary: &Summary| {
@@ -218,6 +235,8 @@ not known     credentials revoked after 08:10:02Z will work again. To revoke all
 held          2 rotations under way, 7 deletions that are due
 not restored  node settings: copy [oidc], [rotation], [audit], [notify], [console], [limits] into conclave.toml
               until then, egress allow lists, audit sinks and alarm delivery are off
+not restored  region list: the node serves eu-central-1, us-east-1; the first is the default. Set with --region
+not restored  STS and console sessions: clients must sign in again
 ";
         assert_eq!(told(&summary), expected);
         summary.ended = None;

@@ -9,7 +9,7 @@ use clap::Parser;
 use cli::operator::{Credentials, InitOptions, InitProvider, OperatorDir, init};
 use consensus::{HalfMade, check_data_dir};
 use key_service::{Barrier, Keyfile, SealedKind};
-use state::{Envelope, Levels, State};
+use state::{Envelope, Found, Level, Levels, Lineage, State};
 use storage::Head;
 use storage::backup::BackupWriter;
 use storage::codec::decode_proposal;
@@ -36,6 +36,8 @@ struct Lost {
     operator: OperatorDir,
     cluster: ClusterId,
     backup: PathBuf,
+    barrier: Barrier,
+    state: State,
 }
 
 impl Lost {
@@ -49,29 +51,53 @@ impl Lost {
         let keyring = key_service::Keyring::load(&operator.keyring()).unwrap();
         let keyfile = Keyfile::open(operator.keyfile()).unwrap();
         let barrier = keyring.unseal(&[&keyfile]).unwrap().barrier;
-        let last = LogId { term: 7, leader: NodeId(1), index: 1 };
+        let (cluster, state) = (barrier.cluster(), started(&operator, &barrier));
+        let name = BackupName { cluster: BackupName::short(cluster), epoch: 1, index: 1, since: None }.to_string();
+        let lost = Self { cluster, backup: place.path().join(&name), place, operator, barrier, state };
+        lost.write(&name, 1, &lost.state);
+        lost
+    }
+
+    /// Writes a backup of `state` that began `index` seconds after [`AT`].
+    fn write(&self, name: &str, index: u64, state: &State) -> PathBuf {
+        let keyring = key_service::Keyring::load(&self.operator.keyring()).unwrap();
+        let last = LogId { term: 7, leader: NodeId(1), index };
         let head = Head { last, membership_log_id: None, membership: MEMBERSHIP.to_vec() };
-        let writer = BackupWriter::begin(&barrier, keyring, head, &started(&operator, &barrier), None, AT).unwrap();
-        let backup = place.path().join(BackupName::of(writer.header()).to_string());
-        fs::write(&backup, writer.flatten().collect::<Vec<u8>>()).unwrap();
-        Self { cluster: barrier.cluster(), place, operator, backup }
+        let at = Timestamp::from_millis(AT.as_millis() + index * 1_000);
+        let writer = BackupWriter::begin(&self.barrier, keyring, head, state, None, at).unwrap();
+        fs::write(self.path(name), writer.flatten().collect::<Vec<u8>>()).unwrap();
+        self.path(name)
     }
 
     fn path(&self, name: &str) -> PathBuf {
         self.place.path().join(name)
     }
 
-    /// Restores into `node` and `data`.
-    async fn restore(&self, backup: &Path, keyfile: &Path, more: &[&str]) -> anyhow::Result<(Beginning, Made)> {
+    /// Returns the arguments of a restore into `node` and `data`.
+    fn args(&self, backup: &Path, keyfile: &Path, more: &[&str]) -> RestoreArgs {
         let text = |path: &Path| path.to_str().unwrap().to_owned();
         let (node, data) = (text(&self.path("node")), text(&self.path("data")));
         let mut line =
             ["restore", "--host", "127.0.0.1", "--dir", &node, "--data-dir", &data].map(str::to_owned).to_vec();
         line.extend([text(backup), "--keyfile".to_owned(), text(keyfile)]);
         line.extend(more.iter().map(|more| (*more).to_owned()));
-        let args = Line::try_parse_from(line)?.args;
+        Line::try_parse_from(line).unwrap().args
+    }
+
+    /// Returns the log indexes of the chosen and of the newest backup, and the files that were passed over.
+    async fn used(&self, from: &Path, more: &[&str]) -> Result<(u64, u64, String), String> {
+        let args = self.args(from, &self.operator.keyfile(), more);
+        let sources = sources::choose(&args).await.map_err(|error| format!("{error:#}"))?;
+        let states = Box::pin(opened::open(&sources, &args, &Progress::start())).await;
+        let states = states.map_err(|error| format!("{error:#}"))?;
+        Ok((states.chosen.header.index, states.newest().header.index, states.passed_over.concat()))
+    }
+
+    /// Restores into `node` and `data`.
+    async fn restore(&self, backup: &Path, keyfile: &Path, more: &[&str]) -> anyhow::Result<(Beginning, Made)> {
+        let args = self.args(backup, keyfile, more);
         let sources = sources::choose(&args).await?;
-        let states = opened::open(&sources, &args).await?;
+        let states = Box::pin(opened::open(&sources, &args, &Progress::start())).await?;
         let state = one_of(&states)?;
         let (beginning, made, _) = Box::pin(make(&args, &sources, &states, state)).await?;
         Ok((beginning, made))
@@ -164,4 +190,94 @@ async fn a_copy_is_another_cluster_whose_access_keys_are_inactive() {
     assert_ne!(beginning.cluster, lost.cluster);
     assert_eq!(beginning.state.active_access_keys(), 0);
     assert!(beginning.remains.members().next().is_none() && beginning.state.is_held());
+}
+
+#[tokio::test]
+async fn backups_are_ordered_by_their_headers() {
+    let lost = Lost::new();
+    let monday = lost.write("monday.backup", 5, &lost.state);
+    let misnamed = lost.write(&lost.backup.to_str().unwrap().replace("-i1.", "-i99."), 3, &lost.state);
+    lost.write("newest", 9, &lost.state);
+    let directory = lost.place.path();
+    for (from, more, chosen) in [
+        (directory, &[][..], 9),
+        (directory, &["--at", "2026-12-24T00:00:08Z"], 5),
+        (&monday, &[], 5),
+        (&misnamed, &[], 3),
+        (&lost.backup, &[], 1),
+    ] {
+        assert_eq!(lost.used(from, more).await, Ok((chosen, 9, String::new())));
+    }
+    assert!(lost.used(directory, &["--at", "2026-12-23T00:00Z"]).await.unwrap_err().contains("are later than that"));
+}
+
+#[tokio::test]
+async fn unusable_newer_backup_stops_the_restore_unless_skipped() {
+    let lost = Lost::new();
+    lost.write("second", 5, &lost.state);
+    let newest = lost.write("newest.backup", 9, &lost.state);
+    let whole = fs::read(&newest).unwrap();
+    let mut damaged = whole.clone();
+    damaged[whole.len() - 100] ^= 1;
+    for content in [Some(&[][..]), Some(&whole[..20]), Some(&whole[..whole.len() - 1]), Some(&damaged), None] {
+        fs::remove_file(&newest).unwrap();
+        match content {
+            Some(content) => fs::write(&newest, content).unwrap(),
+            None => std::os::unix::fs::symlink(lost.path("not-mounted"), &newest).unwrap(),
+        }
+        for (from, chosen) in [(lost.place.path(), 5), (&lost.backup, 1)] {
+            let refused = lost.used(from, &[]).await.unwrap_err();
+            assert!(refused.contains("newest.backup: ") && refused.contains("--skip-unreadable"), "{refused}");
+            let (used, newest, passed_over) = lost.used(from, &["--skip-unreadable"]).await.unwrap();
+            assert!((used, newest) == (chosen, 5) && passed_over.starts_with("newest.backup: "), "{passed_over}");
+        }
+    }
+
+    // An intact copy makes up for the damaged file.
+    fs::remove_file(&newest).unwrap();
+    fs::write(&newest, damaged).unwrap();
+    fs::write(lost.path("copy"), whole).unwrap();
+    assert_eq!(lost.used(lost.place.path(), &[]).await.unwrap().0, 9);
+}
+
+#[tokio::test]
+async fn revocations_come_from_the_newest_backup_after_two_restores() {
+    let lost = Lost::new();
+    let restored = |state: State, lineage, from_index| {
+        let (lineage, level, former) = (Lineage([lineage; 16]), Level::NEWEST, Vec::new());
+        let found = Found { lineage, at: AT, from_index, last_epoch: 0, last_index: 0, level, former, keyring: None };
+        state.found(found).unwrap()
+    };
+    let abandoned = lost.write("abandoned", 2, &lost.state);
+    lost.write("third-epoch", 9, &restored(restored(lost.state.clone(), 2, 1), 3, 5));
+    assert_eq!(lost.used(&lost.backup, &[]).await, Ok((1, 9, String::new())));
+    let (chosen, newest, passed_over) = lost.used(&abandoned, &[]).await.unwrap();
+    assert!((chosen, newest) == (2, 2) && passed_over.contains("restored in between"), "{passed_over}");
+}
+
+#[tokio::test]
+async fn check_fails_exactly_as_the_restore_does() {
+    let lost = Lost::new();
+    // The backup has no client CA, and there is none next to this keyfile.
+    let (keyfile, lone_keyfile) = (lost.operator.keyfile(), lost.path("lone/a/b/root.keyfile"));
+    fs::create_dir_all(lone_keyfile.parent().unwrap()).unwrap();
+    fs::copy(&keyfile, &lone_keyfile).unwrap();
+    let run = async |keyfile: &Path, more: &[&str]| {
+        let args = lost.args(&lost.backup, keyfile, more);
+        Box::pin(restore(&args, Output::Text)).await.map_err(|error| format!("{error:#}"))
+    };
+    let both_fail = async |keyfile: &Path, more: &[&str], cause: &str| {
+        let checked = run(keyfile, &[more, &["--check"]].concat()).await;
+        assert!(checked.as_ref().is_err_and(|error| error.contains(cause)), "{checked:?}");
+        assert_eq!(checked, run(keyfile, more).await);
+    };
+    both_fail(&lone_keyfile, &[], "--client-ca").await;
+    both_fail(&keyfile, &["--region", "not a region"], "--region").await;
+    both_fail(&keyfile, &["--client-ca", "/nonexistent.pem"], "nonexistent.pem").await;
+
+    let before = files(lost.place.path());
+    run(&keyfile, &["--check"]).await.unwrap();
+    assert!(files(lost.place.path()) == before && !lost.path("data").exists());
+    run(&keyfile, &[]).await.unwrap();
+    both_fail(&keyfile, &[], "is not empty").await;
 }

@@ -33,6 +33,7 @@ pub(super) fn output(input: &dyn Any) -> Option<Box<dyn Output>> {
             shares,
             kept_backups,
             need_old_providers,
+            lack_new_providers: Vec::new(),
         })
     } else if input.is::<VerifyProvidersInput>() {
         let report = ProviderReport { provider: shamir(), result: Err("it is not at hand".to_owned()) };

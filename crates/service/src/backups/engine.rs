@@ -11,7 +11,7 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use ::audit::backup::Position;
-use ::backups::{Place, PlaceError, SPARED, Stored, opens_with, provider_id};
+use ::backups::{Place, SPARED, Stored, opens_with, provider_id};
 use consensus::{Proposal, Replica};
 use futures_util::StreamExt;
 use key_service::Keyring;
@@ -21,7 +21,7 @@ use types::{Principal, ProposalId, Timestamp, limits};
 
 use super::audit::{AuditCopier, Request};
 use super::increments::{LastFull, series};
-use super::times::{is_due, is_overdue};
+use super::times::{is_due, is_due_for_new_provider, is_overdue};
 use super::{keep, place};
 use crate::door::Door;
 use crate::replicated::Replicated;
@@ -50,6 +50,7 @@ pub(super) async fn run(door: Weak<Door<Replica>>) {
         let published = door.replicated.local_state();
         let (schedule, progress) =
             (published.state.backup_schedule().cloned(), published.state.backup_progress().cloned());
+        let has_new_provider = is_due_for_new_provider(&published.state, door.clock.now());
         // An upload may take hours, and would keep every secret of this state in memory.
         drop(published);
         let Some(schedule) = schedule.as_ref().filter(|_| door.replicated.leading_term().is_some()) else {
@@ -63,7 +64,7 @@ pub(super) async fn run(door: Weak<Door<Replica>>) {
             tracing::warn!(place = &*schedule.terms.to, why, "two scheduled backups are missing");
         }
         was_overdue = overdue;
-        if is_due(schedule, progress, now) {
+        if has_new_provider || is_due(schedule, progress, now) {
             let before = progress.cloned().unwrap_or_default();
             Box::pin(take_turn(&door, schedule, before, &mut full, &mut copier, now)).await;
         } else if let Some(progress) = progress.filter(|progress| is_audit_retry_due(progress, now)) {
@@ -109,7 +110,7 @@ async fn make(
     // The second copy reports a failure that persists.
     let _failed = Box::pin(copy_audit(door, &place, copier, u32::MAX, None)).await;
     if let Some(last) = full
-        && !place.list().await.is_ok_and(|listed| listed.iter().any(|found| last.is(found)))
+        && !place.list().await.is_ok_and(|listed| listed.backups.iter().any(|found| last.is(found)))
     {
         // An increment to a file that is gone or cut would be of no use.
         *full = None;
@@ -127,12 +128,16 @@ async fn make(
     verified.extend(name.since.is_none().then_some(name.index));
     let verified = verified.split_off(verified.len().saturating_sub(SPARED));
     let left = forget(&place, door, schedule, &verified).await;
-    let left = left.inspect_err(|error| tracing::warn!(error = error.with_causes(), "old backups stay")).ok();
+    let retention_failure = left.as_ref().err().map(|error| {
+        tracing::warn!(error, "backup retention failed");
+        failure(&format!("the backup succeeded, but retention failed: {error}"), now)
+    });
+    let left = left.ok();
     let made = MadeBackup { name: name.to_string().into(), index: name.index, at: now, secrets, bytes: sum.bytes };
     let kept = kept(&before.kept, left.as_deref(), name.index, &header.keyring);
     let (term, oldest) = (header.keyring.terms().max(), left.and_then(|left| left.into_iter().min()));
     let copied = Box::pin(copy_audit(door, &place, copier, term.unwrap_or(u32::MAX), oldest)).await;
-    Ok(BackupProgress { last: Some(made), failure: audit_failure(copied, now), verified, kept })
+    Ok(BackupProgress { last: Some(made), failure: audit_failure(copied, now).or(retention_failure), verified, kept })
 }
 
 fn failure(reason: &str, at: Timestamp) -> BackupFailure {
@@ -191,17 +196,18 @@ async fn forget(
     door: &Door<Replica>,
     schedule: &BackupSchedule,
     verified: &[u64],
-) -> Result<Vec<u64>, PlaceError> {
+) -> Result<Vec<u64>, String> {
     let cluster = door.replicated.cluster();
     // A backup is gone for good, and one clock alone may be wrong.
     let left = match door.replicated.agreed_time().await {
-        Some(now) => place.forget(cluster, keep(&schedule.terms), verified, now).await?,
+        Some(now) => place.forget(cluster, keep(&schedule.terms), verified, now).await,
         None => {
             tracing::warn!("the clocks of too few nodes agree with this leader's: no old backup is deleted");
-            place.list_of(cluster).await?
+            place.list_of(cluster).await
         }
     };
-    Ok(left.into_iter().map(|found| found.name.index).collect())
+    let left = left.map_err(|error| error.with_causes())?;
+    left.problem_summary().map_or_else(|| Ok(left.backups.iter().map(|found| found.name.index).collect()), Err)
 }
 
 /// The kept backups by what opens them, once another one was made under that keyring. Those from before the schedule

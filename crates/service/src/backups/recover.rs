@@ -16,7 +16,7 @@ use std::ops::ControlFlow;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use ::backups::{BackupName, OpenBackup, PlaceError};
+use ::backups::{Found, Listing, Meter, OpenBackup, PlaceError};
 use api::answers;
 use key_service::Barrier;
 use state::{BackupTerms, Document, Record, RecordKind, Secret, Version};
@@ -118,7 +118,7 @@ impl Service {
         let _turn = self.door.enter(&caller)?;
         record.work = Work::until(deadline(&caller));
         let view = self.door.view_past_barrier(&caller, record).await?;
-        let (backup, at) = (backup.to_string(), seen.at);
+        let at = seen.at;
         let recovery = plan(search.request, (&backup, seen), &view, &mut record.decision)?;
         Ok((recovery, backup, at))
     }
@@ -143,20 +143,16 @@ impl Service {
     }
 
     /// Finds the secret in the last backup before the time.
-    async fn search(
-        &self,
-        search: &Search,
-        principal: Option<&types::Principal>,
-    ) -> Result<(BackupName, Seen), ApiError> {
+    async fn search(&self, search: &Search, principal: Option<&types::Principal>) -> Result<(String, Seen), ApiError> {
         let failed = |error: PlaceError| refused(format!("The backup cannot be read: {}.", error.with_causes()));
         let turn = self.door.backup_searches.try_acquire(principal.map(crate::watch::share), 1);
         let turn = turn.map_err(|_| ApiError::new(ErrorCode::ServiceUnavailable, BUSY))?;
         let place = place::of(&self.door, &search.terms).await.map_err(refused)?;
-        let listed = place.list_of(self.replica().cluster()).await.map_err(failed)?.into_iter();
-        let names: Vec<_> = listed.filter(|found| found.is_whole).map(|found| found.name).collect();
-        let backup = place.last_until(&names, search.at).await.map_err(failed)?.cloned();
-        let backup = backup.ok_or_else(|| refused("There is no backup from before that time.".to_owned()))?;
-        let file = place.open(&backup).await.map_err(failed)?;
+        let listing = place.list_of(self.replica().cluster()).await.map_err(failed)?;
+        let found = choose(&listing, search.at)?;
+        let backup = found.file.display().to_string();
+        let failed = |error: PlaceError| refused(format!("Cannot read {backup}: {}.", error.with_causes()));
+        let file = place.open(&found.file, &Meter::default()).await.map_err(failed)?;
 
         let (barrier, caller_waits) = (self.door.shared_barrier(), Arc::new(()));
         let (waits, namespace, id) =
@@ -180,6 +176,21 @@ impl Service {
 
 const NO_SCHEDULE: &str = "There is no schedule of backups, so the cluster knows no place to look at.";
 const BUSY: &str = "This node searches another backup.";
+
+/// Returns the last backup that began at or before `at`. Falling back to an older one would silently return another
+/// value, so unreadable and truncated files are errors.
+fn choose(listing: &Listing, at: Timestamp) -> Result<&Found, ApiError> {
+    if let Some(problems) = listing.problem_summary() {
+        return Err(refused(format!(
+            "Cannot choose a backup while files are unreadable. Fix or move them: {problems}."
+        )));
+    }
+    match listing.backups.iter().rfind(|found| found.at <= at) {
+        Some(found) if found.is_whole => Ok(found),
+        Some(found) => Err(refused(format!("{} is truncated. Choose another time.", found.file.display()))),
+        None => Err(refused("There is no backup from before that time.".to_owned())),
+    }
+}
 
 fn parse(input: &mut RecoverSecretInput, namespace: &Namespace) -> Result<RecoverRequest, ApiError> {
     let secret = shape::secret_target(input.secret_id.take(), namespace)?;
@@ -242,4 +253,33 @@ pub(crate) fn find(
         ControlFlow::Continue(())
     })?;
     Ok(seen)
+}
+
+#[cfg(test)]
+mod tests {
+    use ::backups::{BackupName, Problem};
+    use storage::backup::Founding;
+    use types::ClusterId;
+
+    use super::*;
+
+    #[test]
+    fn recovery_never_falls_back_to_an_older_backup() {
+        let found = |index: u64, is_whole| Found {
+            file: format!("file-{index}").into(),
+            name: BackupName { cluster: "00000000".to_owned(), epoch: 1, index, since: None },
+            cluster: ClusterId([0; 16]),
+            founding: Founding { epoch: 1, lineage: [0; 16] },
+            bytes: 1,
+            at: Timestamp::from_millis(index),
+            is_whole,
+        };
+        let backups = vec![found(3, true), found(5, false), found(9, true)];
+        let mut listing = Listing { backups, problems: Vec::new() };
+        let chosen = |listing: &Listing, at| choose(listing, Timestamp::from_millis(at)).map(|found| found.name.index);
+        assert_eq!([2, 3, 4, 9].map(|at| chosen(&listing, at).ok()), [None, Some(3), Some(3), Some(9)]);
+        assert!(chosen(&listing, 8).unwrap_err().message.contains("file-5 is truncated"));
+        listing.problems.push(Problem { file: "newest".into(), error: "Permission denied".to_owned() });
+        assert!(chosen(&listing, 9).unwrap_err().message.contains("newest: Permission denied"));
+    }
 }

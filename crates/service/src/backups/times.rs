@@ -5,8 +5,10 @@
 
 use std::time::Duration;
 
-use rotation::{Invalid, Schedule};
-use state::{BackupProgress, BackupSchedule, BackupTerms};
+use ::backups::provider_id;
+use key_service::Keyring;
+use rotation::{InvalidTimetable, Schedule, Timetable};
+use state::{BackupProgress, BackupSchedule, BackupTerms, State};
 use types::Timestamp;
 
 /// Greatest lead of a former leader's clock that is believed.
@@ -17,7 +19,20 @@ const RETRY_AFTER: Duration = Duration::from_mins(1);
 /// The times of a schedule.
 pub(super) struct Times {
     every: Option<Duration>,
-    full: Option<Schedule>,
+    full: Option<Full>,
+}
+
+/// The times of full backups.
+enum Full {
+    /// An expression that is also valid for rotations. Nodes of level 2 parse only these.
+    Basic(Schedule),
+    Extended(Timetable),
+}
+
+impl Full {
+    fn parse(expression: &str) -> Result<Self, InvalidTimetable> {
+        Schedule::parse(expression, None).map(Self::Basic).or_else(|_| Timetable::parse(expression).map(Self::Extended))
+    }
 }
 
 impl Times {
@@ -25,13 +40,18 @@ impl Times {
     ///
     /// # Errors
     /// What is wrong with the expression.
-    pub(super) fn of(terms: &BackupTerms) -> Result<Self, Invalid> {
-        let full = terms.full.as_ref().map(|expression| Schedule::parse(expression, None)).transpose()?;
+    pub(super) fn of(terms: &BackupTerms) -> Result<Self, InvalidTimetable> {
+        let full = terms.full.as_deref().map(Full::parse).transpose()?;
         Ok(Self { every: terms.every_seconds.map(Duration::from_secs), full })
     }
 
     pub(super) const fn is_never(&self) -> bool {
         self.every.is_none() && self.full.is_none()
+    }
+
+    /// See [`BackupTerms::extended_cron`].
+    pub(super) const fn has_extended_cron(&self) -> bool {
+        matches!(self.full, Some(Full::Extended(_)))
     }
 
     /// The interval of increments, if there are any.
@@ -41,7 +61,10 @@ impl Times {
 
     /// The next time of day for a full backup after that moment.
     pub(super) fn next_full(&self, at: Timestamp) -> Option<Timestamp> {
-        Some(self.full.as_ref()?.next_window(at)?.start)
+        match self.full.as_ref()? {
+            Full::Basic(schedule) => Some(schedule.next_window(at)?.start),
+            Full::Extended(timetable) => timetable.next_after(at),
+        }
     }
 
     /// The time of the next backup after one at that moment.
@@ -53,8 +76,7 @@ impl Times {
 /// Returns whether the next backup is to begin.
 pub(super) fn is_due(schedule: &BackupSchedule, progress: Option<&BackupProgress>, now: Timestamp) -> bool {
     let Ok(times) = Times::of(&schedule.terms) else { return false };
-    let failure = progress.and_then(|progress| progress.failure.as_ref());
-    if failure.is_some_and(|failure| now.since(failure.at.min(now)) < RETRY_AFTER) {
+    if has_just_failed(progress, now) {
         return false;
     }
     match progress.and_then(|progress| progress.last.as_ref()) {
@@ -65,12 +87,29 @@ pub(super) fn is_due(schedule: &BackupSchedule, progress: Option<&BackupProgress
     }
 }
 
-/// Returns whether two backups that were due are missing.
+/// Returns whether a backup is due early, because a root key provider was added that does not open the last one.
+pub(super) fn is_due_for_new_provider(state: &State, now: Timestamp) -> bool {
+    let (Some(keyring), Some(progress)) = (state.keyring(), state.backup_progress()) else { return false };
+    if progress.last.as_ref().is_none_or(|last| last.index >= keyring.index) || has_just_failed(Some(progress), now) {
+        return false;
+    }
+    // A keyring that cannot be decoded fails the backup, which reports the error.
+    let Ok(keyring) = Keyring::decode(&keyring.sealed) else { return true };
+    let opens_last = |id: &str| progress.kept.last().is_some_and(|kept| kept.providers.iter().any(|own| &**own == id));
+    !keyring.providers().all(|name| opens_last(&provider_id(name)))
+}
+
+fn has_just_failed(progress: Option<&BackupProgress>, now: Timestamp) -> bool {
+    let failure = progress.and_then(|progress| progress.failure.as_ref());
+    failure.is_some_and(|failure| now.since(failure.at.min(now)) < RETRY_AFTER)
+}
+
+/// Returns whether two backups that were due are missing, or the schedule will never make another one.
 pub(super) fn is_overdue(schedule: &BackupSchedule, progress: Option<&BackupProgress>, now: Timestamp) -> bool {
-    let Ok(times) = Times::of(&schedule.terms) else { return false };
+    let Ok(times) = Times::of(&schedule.terms) else { return true };
     let last = progress.and_then(|progress| progress.last.as_ref()).map_or(schedule.at, |last| last.at);
-    let second = times.after(last.min(now)).and_then(|first| times.after(first));
-    second.is_some_and(|second| second <= now)
+    let Some(first) = times.after(last.min(now)) else { return true };
+    times.after(first).is_some_and(|second| second <= now)
 }
 
 #[cfg(test)]
@@ -95,6 +134,7 @@ pub(super) mod tests {
             full: full.map(Into::into),
             every_seconds,
             keep_seconds: 86_400,
+            extended_cron: false,
         };
         BackupSchedule { terms, since: 1, at: before(60) }
     }
@@ -137,6 +177,23 @@ pub(super) mod tests {
         assert!(is_overdue(&daily, Some(&at(24 * 60 + 14)), NOW));
         let both = schedule(Some(86_400), Some("cron(0 22 * * ? *)"));
         assert!(is_due(&both, Some(&at(14)), NOW));
+    }
+
+    #[test]
+    fn any_cron_expression_sets_the_times() {
+        // NOW is 22:13 UTC.
+        let at = |minutes| progress(Some(before(minutes)), None);
+        for expression in ["cron(10 10,22 * * ? *)", "10 */2 * * *"] {
+            let schedule = schedule(None, Some(expression));
+            assert!(is_due(&schedule, Some(&at(4)), NOW) && !is_due(&schedule, Some(&at(2)), NOW), "{expression}");
+        }
+    }
+
+    #[test]
+    fn schedule_without_a_next_time_is_overdue() {
+        for expression in ["cron(0 2 * * ? 2020)", "unknown"] {
+            assert!(is_overdue(&schedule(None, Some(expression)), Some(&progress(Some(NOW), None)), NOW));
+        }
     }
 
     #[test]

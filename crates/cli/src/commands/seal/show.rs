@@ -32,6 +32,7 @@ pub(super) fn changed(changed: &pb::ChangeKeyringResponse, output: Output) -> an
         "shares": changed.shares,
         "kept_backups": changed.kept_backups,
         "need_old_providers": changed.need_old_providers.iter().map(kept_json).collect::<Vec<_>>(),
+        "lack_new_providers": changed.lack_new_providers.iter().map(kept_json).collect::<Vec<_>>(),
     });
     output.print(&json, |out| {
         writeln!(out, "keyring {}, barrier term {}", changed.revision, changed.barrier_term)?;
@@ -45,15 +46,15 @@ fn kept_json(kept: &pb::KeptBackups) -> Value {
     json!({ "backups": kept.count, "opens_with": kept.opens_with })
 }
 
-/// Says for how many kept backups a provider is needed that is gone from the keyring.
+/// Lists the kept backups that some provider of the new keyring does not open.
 fn write_kept(out: &mut dyn Write, changed: &pb::ChangeKeyringResponse) -> io::Result<()> {
     if changed.kept_backups == 0 {
         return Ok(());
     }
-    if changed.need_old_providers.is_empty() {
-        return writeln!(out, "the {} scheduled backups open with these providers too", changed.kept_backups);
+    if changed.need_old_providers.is_empty() && changed.lack_new_providers.is_empty() {
+        return writeln!(out, "the {} scheduled backups open with the same providers as before", changed.kept_backups);
     }
-    for kept in &changed.need_old_providers {
+    for kept in changed.need_old_providers.iter().chain(&changed.lack_new_providers) {
         writeln!(out, "{} scheduled backups open only with {}", kept.count, kept.opens_with)?;
     }
     writeln!(out, "keep that until they are gone, or give them this keyring: conclave backup rewrap FILE")
@@ -154,8 +155,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn backups_that_need_an_old_provider_are_counted() {
-        let said = |need_old_providers| {
+    fn backups_with_other_providers_are_counted() {
+        let said = |need_old_providers, lack_new_providers| {
             let (revision, barrier_term, kept_backups) = (2, 1, 30);
             let (providers, shares) = (Vec::new(), Vec::new());
             let changed = pb::ChangeKeyringResponse {
@@ -165,14 +166,17 @@ mod tests {
                 shares,
                 kept_backups,
                 need_old_providers,
+                lack_new_providers,
             };
             let mut out = Vec::new();
             write_kept(&mut out, &changed).unwrap();
             String::from_utf8(out).unwrap()
         };
-        assert!(said(Vec::new()).starts_with("the 30 scheduled backups open with these providers too"));
-        let old = pb::KeptBackups { count: 12, opens_with: "keyfile 9f3a".to_owned() };
-        assert!(said(vec![old]).starts_with("12 scheduled backups open only with keyfile 9f3a\nkeep that"));
+        assert!(said(Vec::new(), Vec::new()).starts_with("the 30 scheduled backups open with the same providers"));
+        let old = || vec![pb::KeptBackups { count: 12, opens_with: "keyfile 9f3a".to_owned() }];
+        for said in [said(old(), Vec::new()), said(Vec::new(), old())] {
+            assert!(said.starts_with("12 scheduled backups open only with keyfile 9f3a\nkeep that"), "{said}");
+        }
     }
 
     #[test]

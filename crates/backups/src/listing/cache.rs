@@ -1,0 +1,42 @@
+//! Caches the headers of the bucket that was listed last.
+//!
+//! A schedule lists its destination at every backup. Without the cache, that would take one request per retained
+//! backup. A node has a single schedule, so one cache per process is enough, and one listing bounds its size.
+
+use std::collections::{HashMap, HashSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use super::{Entry, Found};
+use crate::bucket::Bucket;
+
+/// The bucket's endpoint, name and prefix, and its headers.
+static LAST: Mutex<Option<(String, Headers)>> = Mutex::new(None);
+
+/// Headers by object name, size and modification time.
+#[derive(Clone, Default)]
+pub(super) struct Headers(Arc<Mutex<HashMap<Entry, Found>>>);
+
+/// Returns the cache of `bucket`, after evicting the objects that are no longer listed.
+pub(super) fn of(bucket: &Bucket, listed: &[Entry]) -> Headers {
+    let address = format!("{bucket:?}");
+    let mut last = lock(&LAST);
+    last.take_if(|(cached, _)| *cached != address);
+    let (_, headers) = last.get_or_insert_with(|| (address, Headers::default()));
+    let listed: HashSet<&Entry> = listed.iter().collect();
+    lock(&headers.0).retain(|entry, _| listed.contains(entry));
+    headers.clone()
+}
+
+impl Headers {
+    pub(super) fn get(&self, entry: &Entry) -> Option<Found> {
+        lock(&self.0).get(entry).cloned()
+    }
+
+    pub(super) fn insert(&self, entry: Entry, found: Found) {
+        lock(&self.0).insert(entry, found);
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

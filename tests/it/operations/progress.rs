@@ -1,0 +1,29 @@
+//! Long commands show progress on a terminal, and nowhere else.
+
+use tempfile::TempDir;
+use testkit::Cluster;
+
+use super::terminal::Terminal;
+use crate::restore::backup;
+use crate::restore::node::Restored;
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn backup_commands_show_progress_only_on_a_terminal() {
+    let cluster = Cluster::start(1).unwrap();
+    let (place, keyfile) = (TempDir::new().unwrap(), Restored::new(&cluster).keyfile());
+    let file = backup(&cluster, place.path());
+    for (command, phase) in [
+        (cluster.conclave(["backup", "create", "--to"]).args([place.path()]), "reading it back: "),
+        (cluster.conclave(["backup", "check"]).args([&file]), "checking the backup: "),
+        (cluster.conclave(["restore", "--check", "--keyfile"]).args([&keyfile, &file]), "reading backups: "),
+    ] {
+        let mut terminal = Terminal::start(&command);
+        assert_eq!(terminal.end().0, Some(0), "{}", terminal.screen());
+        // The line is erased before the result is printed.
+        let screen = terminal.screen();
+        assert!(screen.contains(phase) && screen.contains(" \rc"), "{screen:?}");
+        let piped = command.run().unwrap();
+        assert!(piped.code == Some(0) && piped.stderr.is_empty(), "{piped:?}");
+    }
+}
