@@ -17,6 +17,8 @@ pub(crate) const PROTOCOL: &str = "rpc-v2-cbor";
 pub(crate) const MEDIA_TYPE: &str = "application/cbor";
 /// The tag of a moment in seconds since 1970. Source: RFC 8949, 3.4.2.
 const EPOCH: u64 = 1;
+/// The initial byte of a double-precision float.
+const DOUBLE: u8 = 0xfb;
 
 /// Reads a whole body into an input. Members that the API does not know are skipped.
 ///
@@ -110,7 +112,36 @@ fn moment(item: &Item) -> Option<Timestamp> {
 
 /// Writes an answer.
 pub(crate) fn write(output: &dyn Output) -> Bytes {
-    encoded(&item(Value::Object(output))).into()
+    let mut bytes = Vec::new();
+    append(&item(Value::Object(output)), &mut bytes);
+    bytes.into()
+}
+
+/// Encodes an item with all floats in double precision. ciborium would choose the shortest exact form, but Smithy
+/// advises against half precision, and some clients calculate in the precision that they receive.
+fn append(item: &Item, bytes: &mut Vec<u8>) {
+    // A head is encoded like an unsigned integer, with the major type in its first three bits (RFC 8949, section 3).
+    let mut head = |major: u8, argument: u64| {
+        let mut head = encoded(&argument);
+        head.iter_mut().take(1).for_each(|first| *first |= major << 5);
+        bytes.extend(head);
+    };
+    match item {
+        Item::Array(entries) => {
+            head(4, entries.len() as u64);
+            entries.iter().for_each(|entry| append(entry, bytes));
+        }
+        Item::Map(pairs) => {
+            head(5, pairs.len() as u64);
+            pairs.iter().flat_map(|(key, value)| [key, value]).for_each(|entry| append(entry, bytes));
+        }
+        Item::Tag(tag, content) => {
+            head(6, *tag);
+            append(content, bytes);
+        }
+        Item::Float(number) => bytes.extend([DOUBLE].into_iter().chain(number.to_be_bytes())),
+        scalar => bytes.extend(encoded(scalar)),
+    }
 }
 
 /// The CBOR of a value.
@@ -129,6 +160,9 @@ fn item(value: Value<'_>) -> Item {
         Value::Flag(flag) => flag.into(),
         Value::Whole(whole) => whole.into(),
         Value::Number(number) => number.into(),
+        Value::Moment(moment) if moment.as_millis().is_multiple_of(1_000) => {
+            Item::Tag(EPOCH, Box::new((moment.as_millis() / 1_000).into()))
+        }
         Value::Moment(moment) => Item::Tag(EPOCH, Box::new((moment.as_millis() as f64 / 1_000.0).into())),
         Value::Object(output) => {
             let mut members = Members(Vec::new());
@@ -185,6 +219,21 @@ mod tests {
         let datum = &input.metric_data.unwrap()[0];
         assert_eq!(datum.timestamp, Some(Timestamp::from_millis(1_798_000_000_500)));
         assert_eq!((datum.values.as_deref(), &datum.unit), (Some(&[1.0, 2.5][..]), &None));
+    }
+
+    #[test]
+    fn floats_are_doubles_and_whole_seconds_are_integers() {
+        let written = |item: &Item| {
+            let mut bytes = Vec::new();
+            append(item, &mut bytes);
+            bytes
+        };
+        let moment = |millis| item(Value::Moment(Timestamp::from_millis(millis)));
+        assert_eq!(written(&item(Value::Number(1.0))), [0xfb, 0x3f, 0xf0, 0, 0, 0, 0, 0, 0]);
+        assert_eq!(written(&moment(0x6b00_0000 * 1_000)), [0xc1, 0x1a, 0x6b, 0, 0, 0]);
+        assert_eq!(written(&moment(1_500)), [0xc1, 0xfb, 0x3f, 0xf8, 0, 0, 0, 0, 0, 0]);
+        let tree = cbor!({ "Values" => vec![2.5; 300], "At" => moment(1_500), "Id" => "a" }).unwrap();
+        assert_eq!(ciborium::from_reader::<Item, _>(&written(&tree)[..]).unwrap(), tree);
     }
 
     #[test]
