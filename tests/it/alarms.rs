@@ -180,6 +180,7 @@ fn the_commands_of_the_page_lead_to_an_e_mail_and_to_a_webhook() {
     // `dev` has listed the secrets once.
     let report = |form| cluster.conclave(["usage", "report", "--by", "principal", "--output", form]).run().unwrap();
     let rows = report("csv").success().unwrap();
+    assert!(rows.starts_with("\u{feff}month,"), "{rows}");
     assert!(
         rows.contains(":root,us-east-1,0,0,0,4,0.00002,USD") && rows.contains("/mallory,us-east-1,0,0,0,1,"),
         "{rows}"

@@ -7,6 +7,7 @@ use types::{Month, csv};
 use super::{block_on, connect};
 use crate::arguments::UsageCommand;
 use crate::output::{Output, Table};
+use crate::stdio;
 
 /// Runs a command on usage.
 pub(crate) fn run(command: UsageCommand, output: Output) -> anyhow::Result<()> {
@@ -15,7 +16,10 @@ pub(crate) fn run(command: UsageCommand, output: Output) -> anyhow::Result<()> {
         let report =
             connect(&connection)?.usage().get_usage_report(GetUsageReportRequest { month, group_by: by }).await?;
         output.print(&as_cost_explorer(&report), |out| match output {
-            Output::Csv => out.write_all(as_csv(&report).as_bytes()),
+            Output::Csv => {
+                let start = if stdio::stdout_is_terminal() { "" } else { csv::BYTE_ORDER_MARK };
+                out.write_all((start.to_owned() + &as_csv(&report)).as_bytes())
+            }
             _ => {
                 table(&report).write(out)?;
                 let so_far = if report.estimated { " so far" } else { "" };

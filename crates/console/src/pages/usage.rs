@@ -62,5 +62,5 @@ fn as_csv(report: &Doc) -> String {
             .chain([&report["Currency"]]);
         csv::row(cells.map(Doc::to_string))
     };
-    csv::row(headings) + &report["Lines"].list().iter().map(row).collect::<String>()
+    csv::BYTE_ORDER_MARK.to_owned() + &csv::row(headings) + &report["Lines"].list().iter().map(row).collect::<String>()
 }
