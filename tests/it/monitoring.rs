@@ -56,6 +56,10 @@ async fn prometheus_has_data_for_each_query_and_sees_a_node_die() {
     make_requests(&cluster).await;
 
     let dashboard: Value = serde_json::from_str(&file("dashboard.json")).unwrap();
+    for title in ["Nodes that serve", "Sealed nodes", "Age of the last backup", "Next certificate ends in"] {
+        let panel = dashboard["panels"].as_array().unwrap().iter().find(|panel| panel["title"] == title).unwrap();
+        assert_eq!(panel["fieldConfig"]["defaults"]["color"]["mode"], "thresholds", "{title}");
+    }
     let queries = dashboard["panels"].as_array().unwrap().iter().flat_map(|panel| panel["targets"].as_array().unwrap());
     for query in queries {
         prometheus.until_there_is(&query["expr"].as_str().unwrap().replace("$__rate_interval", "1m"));
