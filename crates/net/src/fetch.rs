@@ -227,7 +227,7 @@ async fn get(
 ) -> Result<Vec<u8>, FetchError> {
     let address: Uri = asked.address.parse().map_err(|_| FetchError::Address)?;
     let (authority, host, name) = place(&address)?;
-    let request = asked.request(authority.as_str(), path(&address))?;
+    let request = asked.request(authority.as_str(), &path(&address))?;
     let stream = connect(&host, authority.port_u16().unwrap_or(HTTPS_PORT), name, tls, may_reach).await?;
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(FetchError::Http)?;
     let _connection = AbortOnDropHandle::new(tokio::spawn(connection));
@@ -249,8 +249,9 @@ fn place(address: &Uri) -> Result<(&Authority, String, ServerName<'static>), Fet
     Ok((authority, host, name))
 }
 
-fn path(address: &Uri) -> &str {
-    address.path_and_query().map_or("/", PathAndQuery::as_str)
+/// Returns the request target. Unlike `as_str`, `Display` adds the slash that `https://host?query` lacks.
+fn path(address: &Uri) -> String {
+    address.path_and_query().map_or_else(|| "/".to_owned(), PathAndQuery::to_string)
 }
 
 async fn connect(
