@@ -3,7 +3,10 @@
 //! Source: "CloudTrail record contents" and "CloudTrail userIdentity element" in the AWS CloudTrail user guide, and
 //! recorded events of AWS.
 
+mod sign_in;
+
 use jiff::Timestamp as Date;
+use serde::ser::SerializeMap;
 use serde::{Serialize, Serializer};
 use types::Timestamp;
 
@@ -38,7 +41,7 @@ struct Event<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     error_message: Option<&'a str>,
     request_parameters: Option<Members<'a>>,
-    response_elements: Option<Members<'a>>,
+    response_elements: Option<Extended<'a>>,
     additional_event_data: More<'a>,
     #[serde(rename = "requestID")]
     request_id: &'a str,
@@ -87,15 +90,16 @@ impl<'a> Event<'a> {
             source_ip_address: record.address.map_or_else(|| itself.to_owned(), |address| address.to_string()),
             user_agent: record.user_agent.as_deref().or((!is_call).then_some(itself)),
             error_code: failure.map(|failure| failure.code.as_str()).filter(|code| !code.is_empty()),
-            error_message: failure.map(|failure| failure.message.as_str()).filter(|message| !message.is_empty()),
+            error_message: record.error_message(),
             request_parameters: Members::of(&record.parameters),
-            response_elements: Members::of(&record.response),
+            response_elements: Some(Extended(record.sign_in_response(), &record.response))
+                .filter(|Extended(derived, stored)| !derived.is_empty() || !stored.is_empty()),
             additional_event_data: More::of(located, !has_details),
             request_id: &record.request_id,
             event_id,
             read_only: record.read_only,
             resources: record.resources.iter().map(Object::of).collect(),
-            event_type: if is_call { "AwsApiCall" } else { "AwsServiceEvent" },
+            event_type: record.event_type(),
             management_event: true,
             recipient_account_id: record.account.map(|account| account.to_string()),
             shared_event_id: record.shared_id.as_deref(),
@@ -272,7 +276,7 @@ impl<'a> Object<'a> {
 #[serde(rename_all = "camelCase")]
 struct More<'a> {
     #[serde(flatten)]
-    details: Members<'a>,
+    details: Extended<'a>,
     #[serde(skip_serializing_if = "Option::is_none")]
     version_id: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -304,7 +308,7 @@ impl<'a> More<'a> {
     fn of(located: &'a Located, has_details: bool) -> Self {
         let Record { details, version_id, applied_index, decision, actor, count, .. } = &located.record;
         Self {
-            details: Members(if has_details { details } else { &[] }),
+            details: Extended(located.record.sign_in_data(), if has_details { details } else { &[] }),
             version_id: version_id.as_deref(),
             applied_index: *applied_index,
             node: located.place.node,
@@ -341,6 +345,18 @@ impl<'a> Members<'a> {
 impl Serialize for Members<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_map(self.0.iter().map(|(name, value)| (name, value)))
+    }
+}
+
+/// Derived fields, followed by stored ones.
+struct Extended<'a>(Vec<(&'a str, &'a str)>, &'a [(String, Value)]);
+
+impl Serialize for Extended<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut map = serializer.serialize_map(None)?;
+        self.0.iter().try_for_each(|(name, text)| map.serialize_entry(name, text))?;
+        self.1.iter().try_for_each(|(name, value)| map.serialize_entry(name, value))?;
+        map.end()
     }
 }
 

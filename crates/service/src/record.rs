@@ -219,6 +219,8 @@ pub(crate) struct OpenRecord<'a> {
     recording: &'a Recording,
     action: Action,
     operation: Option<&'static Operation>,
+    /// The name of the event, if it differs from that of the action and there is no operation.
+    pub(crate) event_name: Option<&'static str>,
     caller: &'a Caller,
     pub(crate) principal: Option<Principal>,
     /// Session that the caller has proved.
@@ -255,6 +257,7 @@ impl<'a> OpenRecord<'a> {
             recording,
             action,
             operation: None,
+            event_name: None,
             caller,
             principal: None,
             session: None,
@@ -409,7 +412,7 @@ impl<'a> OpenRecord<'a> {
     /// Service and name of the event. The name is that of the operation, where policies have another one.
     fn event(&self) -> (&'static str, &'static str) {
         let (service, name) = self.action.name().split_once(':').unwrap_or_default();
-        (service, self.operation.map_or(name, |operation| operation.name))
+        (service, self.operation.map_or(self.event_name.unwrap_or(name), |operation| operation.name))
     }
 
     /// Writes the line of the log and the records. `take` gets the ticket of each record.

@@ -179,7 +179,13 @@ impl<R: Replicated> Door<R> {
         };
         let cookie = std::mem::replace(&mut caller.credential, typed);
         let mut record = self.open_record(Action::ConsoleLogin, &caller);
+        record.event_name = matches!(way, SignIn::Role { .. }).then_some("SwitchRole");
+        let lacks_code = matches!(&way, SignIn::Password { code, .. } if code.is_empty());
         let result = self.sign_in_recorded((&caller, &cookie), way, times, &mut record).await;
+        // The prompt for an MFA code must not count as a failed sign-in.
+        if lacks_code && result.as_ref().is_err_and(|error| error.code == ErrorCode::MissingParameter) {
+            record.event_name = Some("CheckMfa");
+        }
         record.end(result).await
     }
 
@@ -200,8 +206,9 @@ impl<R: Replicated> Door<R> {
             SignIn::Link(token) => self.by_link(&own, &token, record).await?,
             SignIn::AccessKey { code, .. } => self.by_key(&own, published, &code, record).await?,
             SignIn::Role { .. } => {
-                let before = self.authenticator.authenticate(cookie, own.state(), own.now)?.session;
-                let before = before.ok_or(ErrorCode::UnrecognizedClient)?;
+                let Proved { principal, session } = self.authenticator.authenticate(cookie, own.state(), own.now)?;
+                let before = session.ok_or(ErrorCode::UnrecognizedClient)?;
+                record.details.push(("SwitchFrom".to_owned(), audit::Value::Text(principal.arn())));
                 let origin = before.origin.clone().ok_or(ErrorCode::UnrecognizedClient)?;
                 let (claims, _) = self.by_key(&own, published, &Plaintext::new(Vec::new()), record).await?;
                 person = before.console.and_then(|terms| terms.person);
