@@ -56,6 +56,7 @@ pub(crate) use self::publish::Publish;
 pub(crate) use self::queries::{GetMetricData, GetMetricStatistics, ListMetrics};
 pub use self::receivers::NotifySettings;
 use self::receivers::Receivers;
+pub(crate) use self::subject::LOG_GROUP;
 pub(crate) use self::subscriptions::{
     GetSubscriptionAttributes, ListSubscriptions, ListSubscriptionsByTopic, SetSubscriptionAttributes, Unsubscribe,
 };

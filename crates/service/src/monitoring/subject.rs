@@ -10,7 +10,7 @@ use crate::authorize::{Conditions, Object, Target};
 use crate::door::View;
 
 /// Name of the only log group.
-pub(super) const LOG_GROUP: &str = "conclave/cloudtrail";
+pub(crate) const LOG_GROUP: &str = "conclave/cloudtrail";
 /// Characters of an ARN.
 const ARN_CHARS: usize = 1_024;
 

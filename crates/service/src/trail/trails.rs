@@ -9,6 +9,7 @@ use crate::api::audit::{
 use crate::authorize::{Action, Authorized, Object, Target};
 use crate::cluster::no_resource;
 use crate::door::{Read, UseCase, View};
+use crate::monitoring::LOG_GROUP;
 use crate::shape::Constraints;
 
 /// Name of the trail.
@@ -74,11 +75,14 @@ fn home_region(view: &View<'_>) -> String {
 pub(crate) struct Trail {
     arn: String,
     home_region: String,
+    log_group_arn: String,
 }
 
 impl Trail {
     fn of(view: &View<'_>) -> Self {
-        Self { arn: arn(view), home_region: home_region(view) }
+        let (region, account) = (home_region(view), view.namespace.account);
+        let log_group_arn = format!("arn:aws:logs:{region}:{account}:log-group:{LOG_GROUP}:*");
+        Self { arn: arn(view), home_region: region, log_group_arn }
     }
 }
 
@@ -139,10 +143,12 @@ answers! {
         "HasCustomEventSelectors": false,
         "HasInsightSelectors": false,
         "IsOrganizationTrail": false,
+        "CloudWatchLogsLogGroupArn": trail.log_group_arn,
     }
     TrailStatus: |status| {
         "IsLogging": true,
         "LatestDeliveryTime": status.latest_delivery,
+        "LatestCloudWatchLogsDeliveryTime": status.latest_delivery,
     }
     EventSelectors: |found| {
         "TrailARN": found.arn,
