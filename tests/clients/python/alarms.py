@@ -51,6 +51,8 @@ def metrics(client, namespace):
     query = {'Id': 'a', 'MetricStat': {'Metric': {'Namespace': namespace, **metric}, 'Period': 60, 'Stat': 'Maximum'}}
     pages = client.get_paginator('get_metric_data').paginate(MetricDataQueries=[query], **times, MaxDatapoints=1)
     assert [page['MetricDataResults'][0]['Values'] for page in pages] == [[-1.5], [7]]
+    labeled = client.get_metric_data(MetricDataQueries=[{**query, 'Label': "${PROP('Dim.shop')}: ${MAX}"}], **times)
+    assert labeled['MetricDataResults'][0]['Label'] == 'a<b&c: 7', labeled
     invalid = client.exceptions.InvalidParameterValueException
     refused(invalid, client.put_metric_data, Namespace='Conclave/Security', MetricData=[{**metric, 'Value': 1}])
     refused(invalid, client.put_metric_data, Namespace=namespace, MetricData=[{**metric, 'Value': 1e300}])
@@ -127,6 +129,8 @@ def topics():
 
 def log_group():
     assert [group['logGroupName'] for group in logs.describe_log_groups()['logGroups']] == [GROUP]
+    [trail] = boto3.client('cloudtrail').describe_trails()['trailList']
+    assert trail['CloudWatchLogsLogGroupArn'] == logs.describe_log_groups()['logGroups'][0]['arn'], trail
     [stream] = logs.describe_log_streams(logGroupName=GROUP)['logStreams']
     pattern = '{ $.eventName = "DescribeSecret" }'
     metric = {'metricName': 'Looks', 'metricNamespace': 'Trail', 'metricValue': '1', 'defaultValue': 0.0}

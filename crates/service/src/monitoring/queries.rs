@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ::monitoring::{OverBudget, Statistic, periods, series_of};
+use ::monitoring::{Labeled, OverBudget, Statistic, periods, series_of};
 use api::{answers, filled};
 use state::{Metric, Monitoring, Point, Series, SeriesKind};
 use types::{ApiError, Decimal, Namespace, Steps, Timestamp};
@@ -202,6 +202,17 @@ impl DataQuery {
             for point in found.first().into_iter().flat_map(|(_, points)| points) {
                 points.extend(query.statistic.of(point, steps)?.map(|value| (point.at, value)));
             }
+            let default_label = self.label_of(query);
+            let labeled = Labeled {
+                default_label: &default_label,
+                home: &snapshot.home,
+                metric: &query.wanted.metric,
+                statistic: query.statistic,
+                period_seconds: query.wanted.period_seconds,
+                points: &points,
+                now: snapshot.now,
+            };
+            let label = labeled.expand(query.label.as_deref().unwrap_or("${LABEL}"), steps)?;
             if !self.is_ascending {
                 points.reverse();
             }
@@ -211,7 +222,6 @@ impl DataQuery {
             let next_token = is_cut.then(|| format!("{place}-{}", skipped + timestamps.len()));
             let several =
                 (units.len() > 1).then(|| Message(format!("Multiple units returned: '[{}]'", units.join(", "))));
-            let label = query.label.clone().unwrap_or_else(|| self.label_of(query));
             results.push(OfQuery {
                 id: query.id.clone(),
                 label,
