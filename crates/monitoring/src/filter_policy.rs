@@ -3,7 +3,7 @@
 //! Source: the SNS developer guide, "Amazon SNS subscription filter policies". Operators that are not named in
 //! [`Choices`] are refused.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Map, Value};
 use state::NoticeText;
@@ -16,15 +16,23 @@ const LOOKUP_STEPS: usize = 64;
 /// Steps to compare a value with one operand.
 const COMPARISON_STEPS: usize = 8;
 
-/// A policy: for each member of a message, the values of which it must have one.
-#[derive(Clone, Debug, PartialEq)]
-pub struct FilterPolicy(Vec<(String, Requirement)>);
+/// Bytes of a message attribute's name.
+const ATTRIBUTE_NAME_BYTES: usize = 256;
+/// Characters of a key that an error quotes.
+const QUOTED_KEY_CHARS: usize = 100;
 
+const OPERATORS: &str = "the operators are prefix, suffix, equals-ignore-case, anything-but, numeric and exists, \
+                         one to an object. To match objects in a list, nest the keys without the list";
+const NUMERIC: &str = r#"numeric takes one or two comparisons, such as [">", 0, "<=", 5]"#;
+const ANYTHING_BUT: &str = "anything-but takes a string, a number or a non-empty list of them";
+const NESTED: &str = "nested keys need the FilterPolicyScope MessageBody. Set the scope first";
+
+/// A filter policy: the accepted values of each field. Nested keys are joined with dots.
 #[derive(Clone, Debug, PartialEq)]
-enum Requirement {
-    Nested(FilterPolicy),
-    OneOf(Box<Choices>),
-}
+pub struct FilterPolicy(Vec<(String, Choices)>);
+
+/// The part of a key that is still to be followed, and the choices for the field at its end.
+type Condition<'p> = (Option<&'p str>, &'p Choices);
 
 /// The alternatives for one field, grouped by operator so that exact values take one lookup.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -53,33 +61,103 @@ enum Key {
     Other(String),
 }
 
-impl FilterPolicy {
-    /// Reads a policy.
-    ///
-    /// # Errors
-    /// The fault, as the end of a sentence.
-    pub fn parse(text: &str) -> Result<Self, &'static str> {
-        let Ok(Value::Object(fields)) = serde_json::from_str(text) else { return Err("it is no JSON object") };
-        Self::from_fields(fields)
+struct Parser {
+    filters_body: bool,
+    conditions: Vec<(String, Choices)>,
+    /// The first reason why the policy cannot work as intended. Parsing continues, for stored policies.
+    mistake: Option<String>,
+}
+
+impl Parser {
+    fn parse(text: &str, filters_body: bool) -> Result<Self, String> {
+        let fields = match serde_json::from_str(text) {
+            Ok(Value::Object(fields)) => fields,
+            Ok(_) => return Err("it is not a JSON object".to_owned()),
+            Err(error) => return Err(format!("it is not valid JSON: {error}")),
+        };
+        let mut parser = Self { filters_body, conditions: Vec::new(), mistake: None };
+        parser.add_fields("", fields).map(|()| parser)
     }
 
-    fn from_fields(fields: Map<String, Value>) -> Result<Self, &'static str> {
-        let mut requirements = Vec::new();
+    fn add_fields(&mut self, prefix: &str, fields: Map<String, Value>) -> Result<(), String> {
         for (name, value) in fields {
-            let requirement = match value {
-                Value::Object(fields) => Requirement::Nested(Self::from_fields(fields)?),
-                Value::Array(listed) if !listed.is_empty() && name != "$or" => {
-                    let mut choices = Box::<Choices>::default();
-                    let served =
-                        "its operators are prefix, suffix, equals-ignore-case, anything-but, numeric and exists";
-                    listed.into_iter().try_for_each(|choice| choices.add(choice)).ok_or(served)?;
-                    Requirement::OneOf(choices)
+            let key = format!("{prefix}{name}");
+            let at_key = |cause: &str| format!("key \"{key:.QUOTED_KEY_CHARS$}\": {cause}");
+            if self.mistake.is_none() {
+                self.mistake = mistake_in_field(&name, &value, self.filters_body).map(at_key);
+            }
+            match value {
+                Value::Object(fields) => self.add_fields(&format!("{key}."), fields)?,
+                _ if name == "$or" => return Err(at_key("$or is not supported")),
+                Value::Array(listed) if listed.is_empty() => return Err(at_key("an empty list can never match")),
+                Value::Array(listed) => {
+                    let mut choices = Choices::default();
+                    listed.into_iter().try_for_each(|choice| choices.add(choice)).map_err(at_key)?;
+                    if self.mistake.is_none() && !choices.ranges.iter().all(|bounds| is_satisfiable(bounds)) {
+                        self.mistake = Some(at_key("no number is in the numeric range, so it can never match"));
+                    }
+                    self.conditions.push((key, choices));
                 }
-                _ => return Err("each of its members needs a list of values, and $or is not served"),
-            };
-            requirements.push((name, requirement));
+                _ => return Err(at_key(r#"the values must be in a list, such as ["ALARM"]"#)),
+            }
         }
-        Ok(Self(requirements))
+        Ok(())
+    }
+}
+
+fn mistake_in_field(name: &str, value: &Value, filters_body: bool) -> Option<&'static str> {
+    let excludes_nothing = |choice: &Value| {
+        let excluded = choice.get("anything-but").and_then(Value::as_array);
+        excluded.is_some_and(|all| all.is_empty() || all.iter().any(|one| one.is_object() || one.is_array()))
+    };
+    let is_operand = |operator: &str| value.get(operator).is_some_and(Value::is_array);
+    match value {
+        _ if name.starts_with("$.") => Some("keys are plain field names, without $."),
+        Value::Object(_) if name == "$or" => Some("$or is not supported"),
+        Value::Object(fields) if fields.is_empty() => Some("an empty object filters nothing"),
+        Value::Object(_) if is_operand("anything-but") || value["numeric"][0].as_str().and_then(sign).is_some() => {
+            Some(r#"operators must be in a list, such as [{"anything-but": ["OK"]}]"#)
+        }
+        Value::Object(_) if !filters_body => Some(NESTED),
+        _ if !filters_body && !(1..=ATTRIBUTE_NAME_BYTES).contains(&name.len()) => {
+            Some("no message attribute can have this name")
+        }
+        Value::Array(listed) if listed.iter().any(excludes_nothing) => Some(ANYTHING_BUT),
+        _ => None,
+    }
+}
+
+fn sign(text: &str) -> Option<&'static str> {
+    ["<", "<=", "=", ">=", ">"].into_iter().find(|sign| *sign == text)
+}
+
+fn is_within(number: f64, bounds: &[(&str, f64)]) -> bool {
+    bounds.iter().all(|(sign, bound)| match number {
+        _ if number < *bound => sign.starts_with('<'),
+        _ if number > *bound => sign.starts_with('>'),
+        _ => sign.ends_with('='),
+    })
+}
+
+/// A range that contains any number also contains a bound or a neighbour of one.
+fn is_satisfiable(bounds: &[(&str, f64)]) -> bool {
+    let mut candidates = bounds.iter().flat_map(|(_, bound)| [bound.next_down(), *bound, bound.next_up()]);
+    candidates.any(|number| is_within(number, bounds))
+}
+
+impl FilterPolicy {
+    /// Parses a new policy for the message body or the message attributes, rejecting one that can never match.
+    ///
+    /// # Errors
+    /// The cause, as the end of a sentence.
+    pub fn parse(text: &str, filters_body: bool) -> Result<Self, String> {
+        let Parser { conditions, mistake, .. } = Parser::parse(text, filters_body)?;
+        mistake.map_or(Ok(Self(conditions)), Err)
+    }
+
+    /// Parses a stored policy, which an earlier release may have accepted despite a mistake.
+    pub fn parse_stored(text: &str) -> Option<Self> {
+        Parser::parse(text, true).ok().map(|parser| Self(parser.conditions))
     }
 
     /// Returns whether a receiver wants a message, by its text or by its attributes.
@@ -87,9 +165,10 @@ impl FilterPolicy {
     /// # Errors
     /// [`OverBudget`].
     pub fn wants(&self, text: &NoticeText, filters_body: bool, steps: &Steps) -> Result<bool, OverBudget> {
+        let conditions: Vec<_> = self.0.iter().map(|(key, choices)| (Some(key.as_str()), choices)).collect();
         if filters_body {
             charge_json(steps, &text.message)?;
-            return self.accepts(serde_json::from_str::<Value>(&text.message).ok().as_ref(), steps);
+            return accepts(&conditions, &serde_json::from_str(&text.message).unwrap_or_default(), steps);
         }
         let mut attributes = Map::new();
         for attribute in &text.attributes {
@@ -98,47 +177,89 @@ impl FilterPolicy {
             attributes
                 .insert(attribute.name.to_string(), parsed.flatten().unwrap_or_else(|| (*attribute.value).into()));
         }
-        self.accepts(Some(&Value::Object(attributes)), steps)
-    }
-
-    fn accepts(&self, object: Option<&Value>, steps: &Steps) -> Result<bool, OverBudget> {
-        try_all(&self.0, |(name, requirement)| {
-            charge(steps, LOOKUP_STEPS + name.len())?;
-            match (requirement, object.and_then(|object| object.get(name))) {
-                (Requirement::Nested(policy), field) => policy.accepts(field, steps),
-                (Requirement::OneOf(choices), Some(Value::Array(entries))) => choices.accept(entries, steps),
-                (Requirement::OneOf(choices), Some(field)) => choices.accept(std::slice::from_ref(field), steps),
-                (Requirement::OneOf(choices), None) => choices.accept(&[], steps),
-            }
-        })
+        accepts(&conditions, &Value::Object(attributes), steps)
     }
 }
 
+/// Returns whether `value` meets all conditions. The nesting limit of the JSON parser bounds the recursion.
+fn accepts(conditions: &[Condition<'_>], value: &Value, steps: &Steps) -> Result<bool, OverBudget> {
+    charge(steps, LOOKUP_STEPS + COMPARISON_STEPS * conditions.len())?;
+    let (own, nested): (Vec<Condition<'_>>, Vec<_>) = conditions.iter().copied().partition(|(key, _)| key.is_none());
+    let values = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
+    if !try_all(own, |(_, choices)| choices.accept(values, steps))? {
+        return Ok(false);
+    }
+    match value {
+        _ if nested.is_empty() => Ok(true),
+        // As on AWS, a single entry has to meet all the conditions below a list.
+        Value::Array(entries) if !entries.is_empty() => try_any(entries, |entry| accepts(&nested, entry, steps)),
+        Value::Object(fields) => accepts_fields(&nested, fields, steps),
+        _ => Ok(nested.iter().all(|(_, choices)| choices.accepts_absent)),
+    }
+}
+
+fn accepts_fields(
+    conditions: &[Condition<'_>],
+    fields: &Map<String, Value>,
+    steps: &Steps,
+) -> Result<bool, OverBudget> {
+    let mut by_field: BTreeMap<&str, Vec<Condition<'_>>> = BTreeMap::new();
+    for (key, choices) in conditions {
+        match split_key(key.unwrap_or_default(), fields, steps)? {
+            Some((name, rest)) => by_field.entry(name).or_default().push((rest, *choices)),
+            None if choices.accepts_absent => {}
+            None => return Ok(false),
+        }
+    }
+    try_all(by_field, |(name, conditions)| accepts(&conditions, &fields[name], steps))
+}
+
+/// Splits a key into the longest field name that exists, and the rest. Field names can contain dots too.
+fn split_key<'k>(
+    key: &'k str,
+    fields: &Map<String, Value>,
+    steps: &Steps,
+) -> Result<Option<(&'k str, Option<&'k str>)>, OverBudget> {
+    for end in [key.len()].into_iter().chain(key.rmatch_indices('.').map(|(at, _)| at)) {
+        charge(steps, 2 * LOOKUP_STEPS + end)?;
+        if fields.contains_key(&key[..end]) {
+            return Ok(Some((&key[..end], key.get(end + 1..))));
+        }
+    }
+    Ok(None)
+}
+
 impl Choices {
-    /// Adds an alternative; `None` if it is invalid.
-    fn add(&mut self, choice: Value) -> Option<()> {
-        let Value::Object(fields) = choice else {
-            return (!choice.is_array()).then(|| self.equals.extend([Key::of(&choice)]));
+    /// Adds an alternative, or returns the reason why it is invalid.
+    fn add(&mut self, choice: Value) -> Result<(), &'static str> {
+        let fields = match choice {
+            Value::Object(fields) => fields,
+            Value::Array(_) => return Err("lists of values cannot be nested"),
+            literal => {
+                self.equals.insert(Key::of(&literal));
+                return Ok(());
+            }
         };
-        let [(operator, argument)] = <[_; 1]>::try_from(Vec::from_iter(fields)).ok()?;
+        let [(operator, argument)] = <[_; 1]>::try_from(Vec::from_iter(fields)).map_err(|_| OPERATORS)?;
         match (operator.as_str(), argument) {
             ("prefix", Value::String(text)) => self.prefixes.extend([text]),
             ("suffix", Value::String(text)) => self.suffixes.extend([text]),
             ("equals-ignore-case", Value::String(text)) => self.lowercase.extend([text.to_lowercase()]),
+            ("prefix" | "suffix" | "equals-ignore-case", _) => return Err("the operator takes a string"),
             ("exists", Value::Bool(true)) => self.accepts_present = true,
             ("exists", Value::Bool(false)) => self.accepts_absent = true,
+            ("exists", _) => return Err("exists takes true or false, without quotes"),
             ("anything-but", Value::Array(values)) => self.exclude(&values),
             ("anything-but", value @ (Value::String(_) | Value::Number(_))) => self.exclude(&[value]),
+            ("anything-but", _) => return Err(ANYTHING_BUT),
             ("numeric", Value::Array(parts)) if [2, 4].contains(&parts.len()) => {
-                let bound = |pair: &[Value]| {
-                    let sign = ["<", "<=", "=", ">=", ">"].into_iter().find(|sign| pair[0].as_str() == Some(sign))?;
-                    Some((sign, pair[1].as_f64()?))
-                };
-                self.ranges.push(parts.chunks(2).map(bound).collect::<Option<_>>()?);
+                let bound = |pair: &[Value]| pair[0].as_str().and_then(sign).zip(pair[1].as_f64());
+                self.ranges.push(parts.chunks(2).map(bound).collect::<Option<_>>().ok_or(NUMERIC)?);
             }
-            _ => return None,
+            ("numeric", _) => return Err(NUMERIC),
+            _ => return Err(OPERATORS),
         }
-        Some(())
+        Ok(())
     }
 
     fn exclude(&mut self, values: &[Value]) {
@@ -171,12 +292,7 @@ impl Choices {
         }
         let Some(number) = value.as_f64() else { return Ok(false) };
         charge(steps, 2 * COMPARISON_STEPS * self.ranges.len())?;
-        let is_within = |(sign, bound): &(&str, f64)| match number {
-            _ if number < *bound => sign.starts_with('<'),
-            _ if number > *bound => sign.starts_with('>'),
-            _ => sign.ends_with('='),
-        };
-        Ok(self.ranges.iter().any(|bounds| bounds.iter().all(is_within)))
+        Ok(self.ranges.iter().any(|bounds| is_within(number, bounds)))
     }
 }
 
@@ -210,7 +326,7 @@ mod tests {
         let message = r#"{"State":"ALARM","Trigger":{"Names":["prod-db","x"]}}"#.into();
         let text = NoticeText { id: "".into(), subject: None, message, attributes: vec![size] };
         let wants = |policy, filters_body| {
-            FilterPolicy::parse(policy).unwrap().wants(&text, filters_body, &Steps::default()).unwrap()
+            FilterPolicy::parse(policy, filters_body).unwrap().wants(&text, filters_body, &Steps::default()).unwrap()
         };
         assert!(wants(r#"{"State":["OK","ALARM"],"Trigger":{"Names":[{"prefix":"prod-"}]}}"#, true));
         assert!(wants(r#"{"size":[{"numeric":[">",1,"<=",5]}],"State":[{"exists":false}]}"#, false));
@@ -221,7 +337,7 @@ mod tests {
 
     fn wants_body(policy: &str, message: &str, steps: u64) -> Result<bool, OverBudget> {
         let text = NoticeText { id: "".into(), subject: None, message: message.into(), attributes: Vec::new() };
-        FilterPolicy::parse(policy).unwrap().wants(&text, true, &Steps::new(steps))
+        FilterPolicy::parse_stored(policy).unwrap().wants(&text, true, &Steps::new(steps))
     }
 
     fn field(entries: impl Iterator<Item = String>) -> String {
@@ -256,11 +372,60 @@ mod tests {
     }
 
     #[test]
-    fn operators_that_are_not_served_are_refused() {
-        for policy in
-            ["[]", r#"{"a":"b"}"#, r#"{"a":[]}"#, r#"{"a":[{"cidr":"10.0.0.0/8"}]}"#, r#"{"$or":[{"a":[1]}]}"#]
-        {
-            assert!(FilterPolicy::parse(policy).is_err(), "{policy}");
+    fn keys_reach_into_lists_and_dots_mean_nesting() {
+        let message = r#"{"T":{"M":"x","D":[{"name":"a","value":"1"},{"name":"b","value":"2"}],"E":[]},"p.q":{"r":1}}"#;
+        for (policy, expected) in [
+            (r#"{"T":{"D":{"value":["2"]}}}"#, true),
+            (r#"{"T":{"D":{"name":["b"],"value":["2"]}}}"#, true),
+            (r#"{"T.D.name":["a"],"T":{"D.value":["2"]}}"#, false),
+            (r#"{"T.M":["x"],"T.D.name":["a"]}"#, true),
+            (r#"{"T.M":["y"]}"#, false),
+            (r#"{"p":{"q":{"r":[1]}}}"#, true),
+            (r#"{"T.D.name":[{"exists":false}]}"#, false),
+            (r#"{"T.E.name":[{"exists":false}],"T.M.name":[{"exists":false}]}"#, true),
+        ] {
+            assert!(FilterPolicy::parse(policy, true).is_ok());
+            assert_eq!(wants_body(policy, message, u64::MAX), Ok(expected), "{policy}");
         }
+    }
+
+    #[test]
+    fn lists_of_objects_are_charged() {
+        let (policy, message) = (format!(r#"{{"a{}":[1]}}"#, ".b".repeat(1_000)), field((0..100).map(|_| "{}".into())));
+        assert_eq!(wants_body(&policy, &message, 2_000_000), Err(OverBudget));
+    }
+
+    #[test]
+    fn invalid_policies_are_rejected_with_the_cause() {
+        for (policy, cause) in [
+            ("[]", "not a JSON object"),
+            ("{“a”:[1]}", "line 1 column 2"),
+            (r#"{"a":"b"}"#, "in a list"),
+            (r#"{"a":[]}"#, "empty list"),
+            (r#"{"a":{}}"#, "empty object"),
+            (r#"{"a":{"b":[{"cidr":"10.0.0.0/8"}]}}"#, r#"key "a.b": the operators are"#),
+            (r#"{"$or":[{"a":[1]}]}"#, "not supported"),
+            (r#"{"$or":{"a":[1]}}"#, "not supported"),
+            (r#"{"$.a":[1]}"#, "plain field names"),
+            (r#"{"a":{"anything-but":["OK"]}}"#, "operators must be in a list"),
+            (r#"{"a":{"numeric":[">",1]}}"#, "operators must be in a list"),
+            (r#"{"a":[{"anything-but":[]}]}"#, "non-empty"),
+            (r#"{"a":[{"exists":"true"}]}"#, "without quotes"),
+            (r#"{"a":[{"numeric":[">","1"]}]}"#, "comparisons"),
+            (r#"{"a":[{"numeric":[">",5,"<",3]}]}"#, "never match"),
+            (r#"{"a":[{"numeric":[">",5,"<=",5]}]}"#, "never match"),
+            (r#"{"a":[{"numeric":["=",1,"=",2]}]}"#, "never match"),
+        ] {
+            let error = FilterPolicy::parse(policy, true).unwrap_err();
+            assert!(error.contains(cause), "{policy}: {error}");
+        }
+        assert!(FilterPolicy::parse(r#"{"a":{"b":[1]}}"#, false).unwrap_err().contains("MessageBody"));
+        assert!(FilterPolicy::parse(r#"{"a.b":[{"numeric":[">=",5,"<=",5]}]}"#, false).is_ok());
+    }
+
+    #[test]
+    fn stored_policies_with_mistakes_still_evaluate() {
+        let policy = r#"{"a":[{"numeric":[">",5,"<",3]},1],"b":{}}"#;
+        assert_eq!([r#"{"a":1}"#, r#"{"a":4}"#].map(|body| wants_body(policy, body, u64::MAX)), [Ok(true), Ok(false)]);
     }
 }

@@ -9,7 +9,8 @@ use crate::{FilterPolicy, Pattern, Rule, Text};
 pub fn filter_pattern(input: &[u8]) {
     let input = String::from_utf8_lossy(input);
     let (pattern, event) = input.split_once('\n').unwrap_or((&input, ""));
-    if let Ok(pattern) = Pattern::parse(pattern) {
+    let _either = Pattern::parse(pattern).map(|pattern| pattern.check_against_records());
+    if let Some(pattern) = Pattern::parse_stored(pattern) {
         let _either = pattern.matches(&Text::new(event), &Steps::default());
     }
 }
@@ -25,6 +26,7 @@ pub fn alarm_rule(input: &[u8]) {
         for state in [None, Some(AlarmState::Ok), Some(AlarmState::Alarm)] {
             assert!(rule.holds(&vec![state; rule.children().len()], &Steps::default()).is_ok());
         }
+        let _either = rule.contradiction(&Steps::default());
     }
 }
 
@@ -32,7 +34,7 @@ pub fn alarm_rule(input: &[u8]) {
 pub fn filter_policy(input: &[u8]) {
     let input = String::from_utf8_lossy(input);
     let (policy, message) = input.split_once('\n').unwrap_or((&input, ""));
-    if let Ok(policy) = FilterPolicy::parse(policy) {
+    if let Some(policy) = FilterPolicy::parse_stored(policy) {
         let notice = NoticeText { id: "".into(), subject: None, message: message.into(), attributes: Vec::new() };
         for filters_body in [true, false] {
             let _either = policy.wants(&notice, filters_body, &Steps::default());

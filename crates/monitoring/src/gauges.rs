@@ -9,7 +9,7 @@ use crate::tally::{SECURITY, metric};
 use crate::words::NO_UNIT;
 
 /// A built-in gauge.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Gauge {
     /// Secrets of a region, with replicas and those that are marked for deletion.
     SecretCount,
@@ -25,6 +25,10 @@ pub enum Gauge {
     AuditSinkLag,
     /// Deliveries made without applying the filter policy, because it exceeded its step budget.
     UnfilteredMessages,
+    /// Deliveries whose first attempt failed, and that will be retried.
+    DelayedMessages,
+    /// Deliveries that were rejected by the receiver or given up.
+    UndeliveredMessages,
 }
 
 impl Gauge {
@@ -51,6 +55,8 @@ impl Gauge {
             Self::SealedNodes => metric(SECURITY, "SealedNodes", &[]),
             Self::AuditSinkLag => metric(SECURITY, "AuditSinkLag", &[]),
             Self::UnfilteredMessages => metric(SECURITY, "UnfilteredMessages", &[]),
+            Self::DelayedMessages => metric(SECURITY, "DelayedMessages", &[]),
+            Self::UndeliveredMessages => metric(SECURITY, "UndeliveredMessages", &[]),
         }
     }
 

@@ -15,6 +15,7 @@
 mod budget;
 mod change;
 mod evaluation;
+mod feasibility;
 mod filter_policy;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
@@ -32,6 +33,7 @@ mod words;
 pub use budget::OverBudget;
 pub use change::{NewState, for_people};
 pub use evaluation::{evaluate, evaluated_through};
+pub use feasibility::{RESERVED_NAMESPACES, check_can_fire};
 pub use filter_policy::FilterPolicy;
 pub use gauges::{Gauge, Gauges};
 pub use graph::{AlarmGraph, RuleCache};

@@ -3,13 +3,14 @@
 //! Source: the CloudWatch Logs user guide, "Filter pattern syntax". Regular expressions and patterns for fields between
 //! spaces are refused: records of the audit trail are JSON.
 
+mod check;
 mod parse;
 
 use std::borrow::Cow;
 use std::cell::OnceCell;
 use std::cmp::Ordering;
 
-use audit::{Kind, Located, cloudtrail};
+use audit::{Located, cloudtrail};
 use serde_json::Value;
 use types::Steps;
 
@@ -123,9 +124,9 @@ impl<'a> Text<'a> {
         let text = match name.as_str() {
             "eventName" => Some(record.name().to_owned()),
             "eventSource" => Some(record.source()),
-            "eventType" => Some(if record.kind == Kind::Call { "AwsApiCall" } else { "AwsServiceEvent" }.to_owned()),
+            "eventType" => Some(record.event_type().to_owned()),
             "errorCode" => failure.map(|failure| failure.code.clone()),
-            "errorMessage" => failure.map(|failure| failure.message.clone()),
+            "errorMessage" => record.error_message().map(str::to_owned),
             _ => return None,
         };
         Some(text.filter(|text| !text.is_empty()))
@@ -229,7 +230,7 @@ fn is_like(text: &str, pattern: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use audit::{Failure, Place, Record};
+    use audit::{Failure, Kind, Place, Record};
     use proptest::prelude::*;
     use types::Timestamp;
 
@@ -287,9 +288,83 @@ mod tests {
     }
 
     #[test]
+    fn optional_terms_are_ignored_next_to_other_terms() {
+        assert!(matches("?ERROR ?ARGUMENTS REQUEST", "BAD REQUEST"));
+        assert!(matches("?ERROR -ARGUMENTS", "BAD REQUEST"));
+        assert!(!matches("?ERROR ?ARGUMENTS REQUEST", "ERROR"));
+        assert!(matches(r#"" ""#, "{}"));
+    }
+
+    #[test]
+    fn mistyped_patterns_are_rejected_with_the_cause() {
+        for (pattern, cause) in [
+            ("{ $.user.type = 'Root' }", "character 17. Enclose strings in straight double quotes"),
+            ("{ $.errorMessage = 'Failed authentication' }", "double quotes"),
+            ("{ $.user.type = “Root” }", "typographic"),
+            ("{ $.user.type = \"Root” }", "typographic"),
+            ("{ $.user.type = \"Root }", "closing quote"),
+            ("{ $.user.type = Root\" }", "whole value"),
+            (r#"{ $.user.type = \"Root\" }"#, "backslashes"),
+            ("{ $.user.type = \"Root\u{200b}\" }", "invisible"),
+            ("$.eventName = \"Get*\"", "starts with {"),
+            ("($.eventName = Get*)", "starts with {"),
+            ("'{ $.eventName = Get* }'", "starts with {"),
+            ("\"{ $.eventName = Get* }\"", "starts with {"),
+            ("eventName=GetSecretValue", "starts with {"),
+            ("{ $.eventName = Get*", "closing brace"),
+            ("{ ($.eventName = Get* }", "unbalanced"),
+            ("{ $.eventName == \"Get*\" }", "operators are"),
+            ("{ $.eventName==Get* }", "operators are"),
+            ("{ $.eventName =~Get }", "operators are"),
+            ("{ $.eventName LIKE Get }", "operators are"),
+            ("{ $.eventName EXISTS }", "operators are"),
+            ("{ $.eventName = Get*,Put* }", "||"),
+            ("{ $.a = 1 AND $.b = 2 }", "&&"),
+            ("{ $.a = 1 | $.b = 2 }", "&&"),
+            ("{ $.a = null }", "IS NULL"),
+            ("{ $.a = $.b }", "constant"),
+            ("{ $.a > \"1\" }", "number"),
+            ("{ $.[\"user\"].type = Root }", "Brackets"),
+            ("{ $.resources[-1].ARN = x }", "Brackets"),
+            ("{ $.event* = x }", "whole field name"),
+            ("Denied OR Failed", "no operators"),
+            ("Access*", "no wildcards"),
+            ("'Root'", "double quotes"),
+        ] {
+            let error = Pattern::parse(pattern).unwrap_err();
+            assert!(error.contains(cause), "{pattern}: {error}");
+        }
+    }
+
+    #[test]
+    fn quoted_punctuation_is_accepted() {
+        for pattern in
+            [r#"{ $.a = "can't = “x”, null" }"#, r#""OR" "a*" "'a'""#, r#""eventName":"Get""#, "{$.a=a/b:c@d}"]
+        {
+            assert!(Pattern::parse(pattern).is_ok(), "{pattern}");
+        }
+    }
+
+    #[test]
+    fn stored_patterns_with_mistakes_still_evaluate() {
+        for (pattern, expected) in
+            [("{ $.user.type = 'Root' || $.n = 3 }", true), ("{ $.n = 3 && $.n = 4 }", false), ("?Root ?Get*", true)]
+        {
+            assert!(Pattern::parse(pattern).is_err());
+            let stored = Pattern::parse_stored(pattern).unwrap();
+            assert_eq!(stored.matches(&Text::new(EVENT), &Steps::default()), Ok(expected), "{pattern}");
+        }
+    }
+
+    #[test]
     fn members_at_hand_are_those_of_the_json() {
-        for failure in [None, Some(("AccessDenied", "no")), Some(("", "a step has failed"))] {
-            let mut record = Record::new(Timestamp::ZERO, Kind::Call, "cloudwatch:DescribeAlarms".to_owned());
+        for (action, failure) in [
+            ("cloudwatch:DescribeAlarms", None),
+            ("cloudwatch:DescribeAlarms", Some(("AccessDenied", "no"))),
+            ("cloudwatch:DescribeAlarms", Some(("", "a step has failed"))),
+            ("signin:ConsoleLogin", Some(("UnrecognizedClientException", "wrong password"))),
+        ] {
+            let mut record = Record::new(Timestamp::ZERO, Kind::Call, action.to_owned());
             record.failure = failure.map(|(code, text)| Failure { code: code.to_owned(), message: text.to_owned() });
             let place = Place { time: record.time, node: 1, sequence: 1 };
             let located = Located { place, event_id: String::new(), record };

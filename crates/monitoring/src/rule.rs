@@ -89,6 +89,38 @@ impl Rule {
         }
         Ok(top)
     }
+
+    /// Returns a child in none of whose states the rule can be true, as in `ALARM(a) AND OK(a)`. Constants count as
+    /// unknown, since `AND FALSE` disables a rule on purpose.
+    ///
+    /// # Errors
+    /// [`OverBudget`].
+    pub fn contradiction(&self, steps: &Steps) -> Result<Option<&str>, OverBudget> {
+        for (child, name) in (0..).zip(self.children()) {
+            charge(steps, 4 * STATES.len() * self.program.len())?;
+            if STATES.iter().all(|(_, state)| self.is_false_if(child, *state)) {
+                return Ok(Some(name));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Evaluates the rule in three-valued logic, knowing only one child's state: -1 is false, 0 unknown and 1 true.
+    fn is_false_if(&self, known: u16, known_state: AlarmState) -> bool {
+        let (mut top, mut below) = (0_i8, Vec::new());
+        for operation in &self.program {
+            match *operation {
+                Operation::Is(state, child) if child == known => {
+                    below.push(std::mem::replace(&mut top, if state == known_state { 1 } else { -1 }));
+                }
+                Operation::Is(..) | Operation::Constant(_) => below.push(std::mem::take(&mut top)),
+                Operation::Not => top = -top,
+                Operation::And => top = top.min(below.pop().unwrap_or_default()),
+                Operation::Or => top = top.max(below.pop().unwrap_or_default()),
+            }
+        }
+        top < 0
+    }
 }
 
 struct Parser<'a> {

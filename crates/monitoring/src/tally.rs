@@ -24,7 +24,7 @@ const ENTRY_BYTES: usize = 160;
 const MINUTE_MS: u64 = 60_000;
 
 /// Services by their names in actions and in metrics.
-const SERVICES: [(&str, &str); 8] = [
+pub(crate) const SERVICES: [(&str, &str); 8] = [
     ("secretsmanager", "Secrets Manager"),
     ("kms", "KMS"),
     ("cloudtrail", "CloudTrail"),
@@ -163,9 +163,10 @@ impl Minute {
         let (name, known) = (record.name(), self.events.len());
         let (code, message) = record.failure.as_ref().map_or(("", ""), |failure| (&failure.code, &failure.message));
         let is_change = record.kind == Kind::Call && !record.read_only && record.failure.is_none();
+        let is_unproved = !code.is_empty() && UNPROVED.iter().any(|known| known.aws_name() == code);
         let events = [
             ("AccessDenied", code == "AccessDenied"),
-            ("FailedAuthentication", !code.is_empty() && UNPROVED.iter().any(|known| known.aws_name() == code)),
+            ("FailedAuthentication", is_unproved || record.is_failed_sign_in()),
             ("DeletedSecretAccess", name == "GetSecretValue" && message.ends_with("it was marked for deletion.")),
             ("PendingDeletionKeyUse", message.ends_with("is pending deletion.")),
             ("RotationFailed", name == "RotationFailed"),

@@ -201,11 +201,11 @@ impl Filter {
     fn parse(stored: &Arc<MetricFilter>) -> Option<Self> {
         let terms = &stored.terms;
         let constant = Decimal::parse(&terms.value).map(ValueSource::Constant);
-        let dimension = |one: &Dimension| Some((one.name.clone(), Selector::parse(&one.value)?));
+        let dimension = |one: &Dimension| Some((one.name.clone(), Selector::parse_stored(&one.value)?));
         Some(Self {
             stored: stored.clone(),
-            pattern: Pattern::parse(&terms.pattern).ok()?,
-            value: constant.or_else(|| Selector::parse(&terms.value).map(ValueSource::Field))?,
+            pattern: Pattern::parse_stored(&terms.pattern)?,
+            value: constant.or_else(|| Selector::parse_stored(&terms.value).map(ValueSource::Field))?,
             default_value: terms.default_value.as_deref().and_then(Decimal::parse),
             dimensions: terms.metric.dimensions.iter().map(dimension).collect::<Option<_>>()?,
             unit: terms.unit.clone().unwrap_or_else(|| NO_UNIT.into()),

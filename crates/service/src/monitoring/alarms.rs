@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use ::monitoring::{COMPARISONS, MISSING_DATA, NewState, STATES, Statistic};
-use state::{Alarm, AlarmChange, AlarmEdit, AlarmTerms, Command, EditAlarms, MetricWatch, NewAlarm, Watched};
+use ::monitoring::{COMPARISONS, MISSING_DATA, NewState, STATES, Statistic, check_can_fire};
+use state::{Alarm, AlarmChange, AlarmEdit, AlarmTerms, Command, EditAlarms, MetricWatch, NewAlarm, Topic, Watched};
 use types::{AccountId, ApiError, ErrorCode, Namespace, Region};
 
 use super::rules::{changed_parents, check_rule, check_unreferenced};
@@ -76,7 +76,7 @@ impl Common {
         if name.chars().any(char::is_control) {
             return Err(refused("The name of an alarm has no control characters."));
         }
-        let [ok, alarm, unknown] = self.actions.map(|actions| topics(actions.unwrap_or_default()));
+        let [ok, alarm, unknown] = self.actions.map(|actions| topics(actions.unwrap_or_default(), home));
         let terms = AlarmTerms {
             description,
             actions_enabled: self.actions_enabled.unwrap_or(true),
@@ -89,8 +89,8 @@ impl Common {
     }
 }
 
-/// The actions of a state, each once. As on AWS, a topic that cannot be told shows in the history only.
-fn topics(actions: Vec<String>) -> Result<Vec<Arc<str>>, ApiError> {
+/// Validates and deduplicates the actions of a state. As on AWS, a topic does not have to exist yet.
+fn topics(actions: Vec<String>, home: &Namespace) -> Result<Vec<Arc<str>>, ApiError> {
     let is_topic = |action: &String| match action.splitn(6, ':').collect::<Vec<_>>()[..] {
         ["arn", "aws", "sns", region, account, name] => {
             Region::parse(region).is_ok() && account.parse::<AccountId>().is_ok() && is_topic_name(name)
@@ -99,6 +99,10 @@ fn topics(actions: Vec<String>) -> Result<Vec<Arc<str>>, ApiError> {
     };
     if !actions.iter().all(is_topic) {
         return Err(refused("An action is the ARN of a topic: arn:aws:sns:REGION:ACCOUNT:NAME."));
+    }
+    let own = Topic::arn_of(home, "");
+    if !actions.iter().all(|action| action.starts_with(&own)) {
+        return Err(refused(format!("An alarm can notify only topics in its own account and region: {own}NAME.")));
     }
     let mut seen = BTreeSet::new();
     Ok(actions.into_iter().map(Arc::from).filter(|action: &Arc<str>| seen.insert(action.clone())).collect())
@@ -146,6 +150,7 @@ fn metric_alarm(input: PutMetricAlarmInput, home: &Namespace) -> Result<On<Alarm
         missing_data,
         ignores_few_samples,
     };
+    check_can_fire(&watch).map_err(|cause| refused(format!("The alarm can never fire: {cause}.")))?;
     let common = Common {
         name: input.alarm_name,
         description: input.alarm_description,

@@ -191,6 +191,6 @@ impl Progress {
 }
 
 fn wants(subscription: &Subscription, notice: &Notice, steps: &Steps) -> Result<bool, OverBudget> {
-    let policy = subscription.filter_policy.as_ref().and_then(|text| FilterPolicy::parse(text).ok());
+    let policy = subscription.filter_policy.as_ref().and_then(|text| FilterPolicy::parse_stored(text));
     policy.map_or(Ok(true), |policy| policy.wants(&notice.text, subscription.filters_body, steps))
 }

@@ -73,7 +73,7 @@ fn new_filter(input: PutMetricFilterInput, home: &Namespace) -> Result<On<(Arc<s
     constraints.finish()?;
 
     let text = input.filter_pattern.unwrap_or_default();
-    pattern(&text)?;
+    pattern(&text)?.check_against_records().map_err(invalid)?;
     shape::must_be_own(&namespace)?;
     if Decimal::parse(&value).is_none() && Selector::parse(&value).is_none() {
         return Err(invalid("The metricValue is a number, or a member of the record such as $.eventCount."));
@@ -81,6 +81,8 @@ fn new_filter(input: PutMetricFilterInput, home: &Namespace) -> Result<On<(Arc<s
     if dimensions.iter().any(|dimension| Selector::parse(&dimension.value).is_none()) {
         return Err(invalid("The value of a dimension is a member of the record, such as $.eventName."));
     }
+    let fields = dimensions.iter().map(|dimension| &*dimension.value).chain([value.as_str()]);
+    fields.filter_map(Selector::parse).try_for_each(|field| field.check_against_records()).map_err(invalid)?;
     let default_value = match given.default_value.map(decimal) {
         Some(Some(number)) if dimensions.is_empty() => Some(number.to_string().into()),
         Some(_) => return Err(invalid("A defaultValue is a number below 10^20, for a metric without dimensions.")),

@@ -20,12 +20,15 @@ const PARENT_STEPS: u64 = 1 << 23;
 const PARENTS_AT_ONCE: usize = 16;
 const LOADING: &str = "The node is still loading the rules of this region's composite alarms. Retry the request.";
 
-/// Rejects a rule for the alarm `name` that could never be evaluated.
+/// Rejects a rule for the alarm `name` that could never be evaluated or never be true.
 pub(super) fn check_rule(text: &str, name: &str, view: &View<'_>) -> Result<(), ApiError> {
     let (all, home) = (view.state().monitoring(), &view.namespace);
     let rule = Rule::parse(text, home).map_err(refused)?;
     if let Some(child) = rule.children().find(|child| all.alarm(home, child).is_none()) {
         return Err(refused(format!("The alarm {child} of the rule does not exist.")));
+    }
+    if let Some(child) = walk(view, PLAN_STEPS, |_, steps| rule.contradiction(steps)).map_err(loading)? {
+        return Err(refused(format!("The rule can never be true: it is false in every state of the alarm {child}.")));
     }
     let is_cyclic = walk(view, PLAN_STEPS, |rules, steps| {
         AlarmGraph::new(all, home, rules, steps).closes_cycle(name, &rule, steps)

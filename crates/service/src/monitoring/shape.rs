@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::fmt::Display;
 use std::sync::Arc;
 
-use ::monitoring::{OverBudget, Statistic, UNITS};
+use ::monitoring::{OverBudget, RESERVED_NAMESPACES, Statistic, UNITS};
 use api::{Entries, Told, Value, answers};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -23,8 +23,6 @@ pub(super) const DIMENSIONS: usize = 30;
 const PAGE_BYTES: usize = 1 << 20;
 /// Start of the text in a token, by which other texts are told from one.
 const TOKEN_MARK: &str = "from ";
-/// Namespaces whose points the cluster makes itself.
-const RESERVED: [&str; 2] = ["AWS/", "Conclave/"];
 
 pub(super) fn invalid(message: impl Into<Cow<'static, str>>) -> ApiError {
     ApiError::new(ErrorCode::InvalidParameter, message)
@@ -72,7 +70,7 @@ pub(super) fn metric(
 
 /// Refuses a namespace that only the cluster writes to, so that no caller forges what alarms look at.
 pub(super) fn must_be_own(namespace: &str) -> Result<(), ApiError> {
-    match RESERVED.iter().find(|start| namespace.starts_with(**start)) {
+    match RESERVED_NAMESPACES.iter().find(|start| namespace.starts_with(**start)) {
         Some(start) => Err(invalid(format!("The value {start} for parameter Namespace is invalid."))),
         None => Ok(()),
     }

@@ -54,6 +54,9 @@ plain_write! {
         let (topic, known) = existing(&request.subject, id, view)?;
         let mut changed = known.clone();
         set(&mut changed, name, value)?;
+        if name.starts_with("FilterPolicy") {
+            check_filter_policy(&changed)?;
+        }
         Ok(Some(with_subscriptions(topic, |all| all.iter_mut().filter(|one| *one == known).for_each(|one| *one = changed.clone()))))
     };
 }
@@ -120,6 +123,7 @@ impl<const IS_ALLOWED: bool> UseCase for Subscribe<IS_ALLOWED> {
             Subscription { id, protocol, endpoint, is_raw: false, filter_policy: None, filters_body: false };
         let attributes = input.attributes.unwrap_or_default();
         attributes.iter().try_for_each(|(name, value)| set(&mut subscription, name, value))?;
+        check_filter_policy(&subscription)?;
         Ok(NewSubscription { topic, subscription, has_attributes: !attributes.is_empty() })
     }
 }
@@ -172,10 +176,7 @@ fn set(subscription: &mut Subscription, name: &str, value: &str) -> Result<(), A
         },
         ("FilterPolicy", "" | "{}") => subscription.filter_policy = None,
         ("FilterPolicy", _) if value.len() > FILTER_POLICY_BYTES => return refusal("FilterPolicy has at most 8 KiB"),
-        ("FilterPolicy", _) => match FilterPolicy::parse(value) {
-            Ok(_) => subscription.filter_policy = Some(value.into()),
-            Err(why) => return refusal(&format!("FilterPolicy: {why}")),
-        },
+        ("FilterPolicy", _) => subscription.filter_policy = Some(value.into()),
         ("FilterPolicyScope", "MessageAttributes" | "MessageBody") => {
             subscription.filters_body = value == "MessageBody"
         }
@@ -185,6 +186,13 @@ fn set(subscription: &mut Subscription, name: &str, value: &str) -> Result<(), A
         _ => return refusal("a subscription has RawMessageDelivery, FilterPolicy and FilterPolicyScope"),
     }
     Ok(())
+}
+
+/// Validates the filter policy together with its scope.
+fn check_filter_policy(subscription: &Subscription) -> Result<(), ApiError> {
+    let Some(policy) = &subscription.filter_policy else { return Ok(()) };
+    let parsed = FilterPolicy::parse(policy, subscription.filters_body);
+    parsed.map(drop).map_err(|cause| invalid(format!("Invalid parameter: Attributes Reason: FilterPolicy: {cause}")))
 }
 
 /// The topic and the id in the ARN of a subscription.
