@@ -4,8 +4,8 @@ use std::fs;
 
 use serde_json::json;
 use testkit::provision::source_root;
-use testkit::webhook::{Received, SIGNING_KEY, UNRESPONSIVE};
-use testkit::{Cluster, PATIENCE, SignedClient, Webhook, until_async};
+use testkit::webhook::{REJECTED, Received, SIGNING_KEY, UNRESPONSIVE};
+use testkit::{Canary, Cluster, PATIENCE, SignedClient, Webhook, until_async};
 
 struct Fixture {
     cluster: Cluster,
@@ -138,4 +138,77 @@ async fn evaluation_in_turns_reaches_every_alarm_of_every_account() {
     for path in ["/first", "/tenant"] {
         assert_eq!(fixture.wait_for(path, 41).await.len(), 41);
     }
+}
+
+/// Creates an alarm that fires at once, with a description that its message contains.
+async fn fire(client: &SignedClient, topic: &str, description: &str) {
+    let alarm = [
+        ("AlarmName", "a"),
+        ("AlarmRule", "TRUE"),
+        ("AlarmDescription", description),
+        ("AlarmActions.member.1", topic),
+    ];
+    client.cloudwatch("PutCompositeAlarm", &alarm).await.unwrap().success().unwrap();
+}
+
+/// Waits until the history reports a failed action and a metric counts it, and returns the summary.
+async fn reported_failure(client: &SignedClient, metric: &str) -> String {
+    let query = [("HistoryItemType", "Action"), ("AlarmTypes.member.1", "CompositeAlarm")];
+    let reported = until_async("the report", PATIENCE, async || {
+        let listed = client.cloudwatch("ListMetrics", &[("MetricName", metric)]).await?;
+        let history = client.cloudwatch("DescribeAlarmHistory", &query).await?;
+        Ok(listed.element("MetricName").and(history.element("HistorySummary")).ok().map(str::to_owned))
+    });
+    reported.await.unwrap()
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn rejected_message_is_reported_and_blocks_nothing() {
+    let fixture = Fixture::start().await;
+    let topic = fixture.subscribe(&fixture.tenant, "alarms", "/picky", &[]).await;
+    fire(&fixture.tenant, &topic, REJECTED).await;
+    fixture.wait_for("/picky", 1).await;
+    publish(&fixture.tenant, &topic, "later").await;
+    assert!(fixture.wait_for("/picky", 2).await[1].body.contains("later"));
+    let summary = reported_failure(&fixture.tenant, "UndeliveredMessages").await;
+    assert!(summary.starts_with("Failed to execute action") && summary.ends_with("400 Bad Request"), "{summary}");
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leader_without_notify_settings_reports_the_failure() {
+    let Fixture { mut cluster, webhook, first, .. } = Fixture::start().await;
+    let topic = first.subscribe("alarms", &webhook.url("/"), &[]).await.unwrap();
+    cluster.terminate().unwrap();
+    let restarted = Cluster::start_in(cluster.dir(), &["--nodes", "1"]).unwrap();
+    let client = restarted.signed(1).unwrap();
+    fire(&client, &topic, "description").await;
+    let summary = reported_failure(&client, "DelayedMessages").await;
+    assert!(summary.starts_with("Failed to execute action") && summary.contains("[notify]"), "{summary}");
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn url_password_reaches_only_the_receiver() {
+    const PASSWORD: &str = "canary-of-webhooks";
+    let Fixture { cluster, webhook, first, .. } = &Fixture::start().await;
+    let url = webhook.url("?a=1").replace("://", &format!("://ann:{PASSWORD}@"));
+    let topic = first.subscribe("alarms", &url, &[]).await.unwrap();
+    for message in [REJECTED, "news"] {
+        publish(first, &topic, message).await;
+    }
+    let request = until_async("the request", PATIENCE, async || Ok(webhook.received("/").into_iter().nth(1)));
+    assert_eq!(request.await.unwrap().headers["authorization"], "Basic YW5uOmNhbmFyeS1vZi13ZWJob29rcw==");
+
+    let listed = first.sns("ListSubscriptions", &[]).await.unwrap();
+    assert_eq!(listed.element("Endpoint").unwrap(), url.replace(PASSWORD, "****"));
+    let arn = [("SubscriptionArn", listed.element("SubscriptionArn").unwrap())];
+    let attributes = first.sns("GetSubscriptionAttributes", &arn).await.unwrap().body;
+    let trail = cluster.conclave(["audit", "lookup", "--event", "Subscribe", "--output", "json"]).run().unwrap();
+    let trail = trail.success().unwrap();
+    assert!(attributes.contains("ann:****@") && trail.contains("endpointHost") && !trail.contains(PASSWORD));
+    cluster.kill_9(&[1]).unwrap();
+    let scan = Canary::new([("password", PASSWORD)]).unwrap().scan([cluster.dir().to_owned()]).unwrap();
+    assert!(scan.findings.is_empty(), "{:?}", scan.findings);
 }

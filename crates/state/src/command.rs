@@ -276,7 +276,7 @@ commands! {
         /// A message for a topic.
         Publish from 2: |state, _, command| state.publish(command);
         /// Messages that receivers have got.
-        NoteDeliveries from 2: |state, _, command| Ok(state.note_deliveries(command));
+        NoteDeliveries from level: |state, _, command| Ok(state.note_deliveries(command));
         /// A change of a metric filter.
         PutMetricFilter from 2: |state, _, command| state.put_metric_filter(command);
         /// Points of metrics.

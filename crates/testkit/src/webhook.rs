@@ -10,7 +10,7 @@ use std::time::Instant;
 
 use anyhow::Result;
 use bytes::Bytes;
-use http::{HeaderMap, Request, Response};
+use http::{HeaderMap, Request, Response, StatusCode};
 use http_body_util::{BodyExt, Empty};
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
@@ -31,6 +31,8 @@ use crate::Cluster;
 pub const SIGNING_KEY: &str = "0123456789abcdef";
 /// Requests whose path starts with this prefix never get a response.
 pub const UNRESPONSIVE: &str = "/unresponsive";
+/// Requests whose body contains this text get the status 400.
+pub const REJECTED: &str = "reject-this-message";
 
 /// A running receiver. Dropping it closes its port and its connections.
 #[derive(Debug)]
@@ -138,10 +140,13 @@ async fn respond(
 ) -> hyper::Result<Response<Empty<Bytes>>> {
     let (head, body) = request.into_parts();
     let body = String::from_utf8_lossy(&body.collect().await?.to_bytes()).into_owned();
+    let status = if body.contains(REJECTED) { StatusCode::BAD_REQUEST } else { StatusCode::OK };
     let request = Received { at: Instant::now(), path: head.uri.path().to_owned(), headers: head.headers, body };
     received.lock().unwrap_or_else(PoisonError::into_inner).push(request);
     if head.uri.path().starts_with(UNRESPONSIVE) {
         match std::future::pending::<Infallible>().await {}
     }
-    Ok(Response::new(Empty::new()))
+    let mut response = Response::new(Empty::new());
+    *response.status_mut() = status;
+    Ok(response)
 }

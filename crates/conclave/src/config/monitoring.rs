@@ -44,6 +44,9 @@ struct Smtp {
     username: Option<String>,
     #[serde(default)]
     password_file: Option<PathBuf>,
+    /// The name with which the node greets the server.
+    #[serde(default)]
+    ehlo_name: Option<String>,
 }
 
 impl Notify {
@@ -102,6 +105,7 @@ impl Smtp {
             login: self.username.clone().zip(self.password_file.as_deref().map(private).transpose()?),
             from: self.from.clone(),
             domains: self.allow_domains.clone(),
+            ehlo_name: self.ehlo_name.clone(),
         })
     }
 }

@@ -3,7 +3,7 @@
 //! The loop starts a courier task for each subscription with waiting messages (`courier.rs`), and records the
 //! deliveries that couriers complete. It looks at each message once, however long the message waits.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
@@ -14,7 +14,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use types::limits;
 
-use super::courier::{Completed, Couriers, Route};
+use super::courier::{Couriers, Report, Route};
 use super::propose;
 use super::receivers::Receivers;
 use crate::door::Door;
@@ -62,22 +62,22 @@ struct Dispatcher {
     running: HashMap<Arc<str>, bool>,
     /// The lowest message uid that has not been dispatched.
     next_uid: u64,
-    completions: mpsc::Receiver<Completed>,
-    unrecorded: Vec<Completed>,
+    reports: mpsc::Receiver<Report>,
+    unrecorded: Vec<Report>,
     /// True if a courier has panicked.
     has_failed: bool,
 }
 
 impl Dispatcher {
     fn new(term: u64, door: &Arc<Door<Replica>>, receivers: Arc<Receivers>) -> Self {
-        let (completed, completions) = mpsc::channel(BATCH);
+        let (sender, reports) = mpsc::channel(BATCH);
         Self {
             term,
-            couriers: Arc::new(Couriers::new(Arc::downgrade(door), receivers, completed)),
+            couriers: Arc::new(Couriers::new(Arc::downgrade(door), receivers, sender)),
             tasks: JoinSet::new(),
             running: HashMap::new(),
             next_uid: 0,
-            completions,
+            reports,
             unrecorded: Vec::new(),
             has_failed: false,
         }
@@ -87,7 +87,7 @@ impl Dispatcher {
     async fn wait(&mut self) {
         let capacity = BATCH - self.unrecorded.len();
         tokio::select! {
-            _ = self.completions.recv_many(&mut self.unrecorded, capacity), if capacity > 0 => {}
+            _ = self.reports.recv_many(&mut self.unrecorded, capacity), if capacity > 0 => {}
             () = tokio::time::sleep(POLL_INTERVAL) => {}
         }
     }
@@ -98,7 +98,10 @@ impl Dispatcher {
             match exited {
                 Ok(route) if self.running.remove(&route.subscription) == Some(true) => self.start(route),
                 Ok(_) => {}
-                Err(_) => self.has_failed = true,
+                Err(error) => {
+                    tracing::error!(is_panic = error.is_panic(), "a delivery task failed; restarting all deliveries");
+                    self.has_failed = true;
+                }
             }
         }
         let new: Vec<_> = state.monitoring().notices().filter(|notice| notice.uid >= self.next_uid).collect();
@@ -129,21 +132,28 @@ impl Dispatcher {
         self.tasks.spawn(self.couriers.clone().serve(route));
     }
 
-    /// Removes completed deliveries from the state. After a failure they are kept for the next call.
+    /// Records the reports in the state and in metrics. After a failure they are kept for the next call.
     async fn record(&mut self, door: &Door<Replica>) {
-        let deliveries: Vec<_> = self.unrecorded.iter().map(|completed| completed.delivery.clone()).collect();
-        if deliveries.is_empty() || !propose(door, Command::NoteDeliveries(NoteDeliveries { deliveries })).await {
+        let deliveries = self.unrecorded.iter().map(|report| report.delivery.clone()).collect();
+        let command = NoteDeliveries { deliveries }.for_level(door.replicated.local_state().state.level());
+        if !command.deliveries.is_empty() && !propose(door, Command::NoteDeliveries(command)).await {
             return;
         }
-        let mut unfiltered = HashMap::new();
-        for completed in self.unrecorded.drain(..).filter(|completed| completed.is_unfiltered) {
-            *unfiltered.entry(completed.delivery.home).or_insert(0) += 1;
+        let mut counts = BTreeMap::new();
+        for Report { delivery, counter } in self.unrecorded.drain(..) {
+            if let Some(counter) = counter {
+                *counts.entry((delivery.home, counter)).or_insert(0) += 1;
+            }
         }
-        for (home, count) in unfiltered {
+        for ((home, counter), count) in counts {
             let account = home.account;
-            tracing::warn!(%account, count, "messages were delivered unfiltered: a filter policy is over budget");
-            let data = vec![Gauge::UnfilteredMessages.reading(home, count, door.clock.now())];
-            propose(door, Command::PutPoints(PutPoints { account, data })).await;
+            if counter == Gauge::UnfilteredMessages {
+                tracing::warn!(%account, count, "messages were delivered unfiltered: a filter policy is over budget");
+            }
+            let data = vec![counter.reading(home, count, door.clock.now())];
+            if !propose(door, Command::PutPoints(PutPoints { account, data })).await {
+                tracing::warn!(%account, ?counter, count, "a delivery metric could not be recorded");
+            }
         }
     }
 }

@@ -1,15 +1,24 @@
 //! E-mails, by the one server that the operator names.
 
+use std::net::IpAddr;
+use std::time::{Duration, UNIX_EPOCH};
+
 use ::monitoring::for_people;
-use lettre::message::Mailbox;
-use lettre::message::header::ContentType;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use lettre::message::header::{ContentTransferEncoding, ContentType, HeaderName, HeaderValue};
+use lettre::message::{Mailbox, SinglePart};
 use lettre::transport::smtp::authentication::Credentials;
 use lettre::transport::smtp::client::{Certificate, CertificateStore, Tls, TlsParameters};
+use lettre::transport::smtp::extension::ClientId;
 use lettre::{Address, AsyncSmtpTransport, AsyncTransport, Message, Tokio1Executor};
-use state::{Notice, Topic};
+use state::Notice;
 use types::Plaintext;
 
-use super::receivers::SEND_TIMEOUT;
+use super::receivers::{Failure, SEND_TIMEOUT};
+
+/// Bytes of text in one encoded word, which keep a line within the 76 characters of RFC 2047.
+const ENCODED_WORD_BYTES: usize = 39;
 
 /// A server of SMTP.
 #[derive(Debug)]
@@ -28,6 +37,8 @@ pub struct MailServer {
     pub from: String,
     /// Domains that e-mails may go to.
     pub domains: Vec<String>,
+    /// The name in the EHLO greeting. Defaults to the host name if it is fully qualified, else to the sender's domain.
+    pub ehlo_name: Option<String>,
 }
 
 /// Ways of encrypting a connection to a server of SMTP.
@@ -51,7 +62,7 @@ pub(super) struct Mailer {
 
 impl Mailer {
     pub(super) fn new(server: MailServer) -> Result<Self, String> {
-        let MailServer { host, port, tls, authorities, login, from, domains } = server;
+        let MailServer { host, port, tls, authorities, login, from, domains, ehlo_name } = server;
         // The parser's error can quote the file, which may also hold a private key.
         let authorities = authorities.map(|pem| Certificate::from_pem(pem.as_bytes())).transpose();
         let authorities = authorities.map_err(|_| "ca: the file is not PEM")?;
@@ -73,8 +84,12 @@ impl Mailer {
             let password = String::from_utf8_lossy(password.expose_secret()).into_owned();
             builder = builder.credentials(Credentials::new(user, password));
         }
-        let from = from.parse().map_err(|_| "from: an address such as conclave@example.com")?;
-        Ok(Self { transport: builder.build(), from, domains })
+        let from: Address = from.parse().map_err(|_| "from: an address such as conclave@example.com")?;
+        let greeting = match ehlo_name {
+            Some(name) => client_id(&name).ok_or("ehlo_name: expected a host name or an IP address")?,
+            None => default_client_id(std::fs::read_to_string("/proc/sys/kernel/hostname").ok().as_deref(), &from),
+        };
+        Ok(Self { transport: builder.hello_name(greeting).build(), from, domains })
     }
 
     pub(super) fn allows(&self, to: &Address) -> bool {
@@ -83,27 +98,169 @@ impl Mailer {
         !is_route && self.domains.iter().any(|domain| domain.eq_ignore_ascii_case(to.domain()))
     }
 
-    pub(super) fn compose(&self, to: Address, topic: &Topic, notice: &Notice) -> Result<Message, String> {
-        let (text, shown) = (&notice.text, &topic.terms.display_name);
+    pub(super) fn compose(&self, to: Address, sender_name: &str, notice: &Notice) -> Result<Message, Failure> {
+        let (text, sender_name) = (&notice.text, sender_name.trim());
+        let automatic = HeaderValue::new(HeaderName::new_from_ascii_str("Auto-Submitted"), "auto-generated".to_owned());
         let message = Message::builder()
-            .from(Mailbox::new((!shown.is_empty()).then(|| shown.to_string()), self.from.clone()))
+            .from(Mailbox::new((!sender_name.is_empty()).then(|| sender_name.to_owned()), self.from.clone()))
             .to(to.into())
-            .subject(text.subject.as_deref().unwrap_or("Conclave notification"))
-            // Mail programs show a message that comes twice once.
+            .raw_header(subject(text.subject.as_deref().unwrap_or("Conclave notification")))
+            // A retry has the same date and ID, so mail clients can drop the duplicate.
+            .date(UNIX_EPOCH + Duration::from_millis(notice.at.as_millis()))
             .message_id(Some(format!("<{}@{}>", text.id, self.from.domain())))
-            .header(ContentType::TEXT_PLAIN)
-            .body(for_people(&text.message).unwrap_or_else(|| text.message.to_string()));
-        message.map_err(|error| error.to_string())
+            .raw_header(automatic)
+            .singlepart(body(for_people(&text.message).unwrap_or_else(|| text.message.to_string())));
+        message.map_err(|error| Failure::permanent(format!("the e-mail cannot be composed: {error}")))
     }
 
-    pub(super) async fn send(&self, message: Message) -> Result<(), String> {
-        match tokio::time::timeout(SEND_TIMEOUT, self.transport.send(message)).await {
-            Ok(Ok(_)) => Ok(()),
-            // The words of a server may repeat the address.
-            Ok(Err(error)) => {
-                Err(error.status().map_or_else(|| error.to_string(), |code| format!("the mail server answered {code}")))
-            }
-            Err(_) => Err("the mail server has not answered in time".to_owned()),
+    pub(super) async fn send(&self, message: Message) -> Result<(), Failure> {
+        let sent = tokio::time::timeout(SEND_TIMEOUT, self.transport.send(message)).await;
+        let Err(error) = sent.map_err(|_| Failure::transient("the mail server timed out"))? else { return Ok(()) };
+        Err(match error.status() {
+            // The server's text is left out, since it may repeat the address.
+            Some(code) => Failure {
+                is_permanent: error.is_permanent(),
+                ..Failure::transient(format!("the mail server responded {code}"))
+            },
+            None => Failure { detail: Some(error.to_string()), ..Failure::transient("the SMTP connection failed") },
+        })
+    }
+}
+
+/// Parses a domain or an address literal (RFC 5321, section 4.1.2).
+fn client_id(name: &str) -> Option<ClientId> {
+    let is_label = |label: &str| {
+        (1..=63).contains(&label.len())
+            && label.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
+            && label.trim_matches('-') == label
+    };
+    match name.trim_matches(['[', ']']).parse() {
+        Ok(IpAddr::V4(address)) => Some(ClientId::Ipv4(address)),
+        Ok(IpAddr::V6(address)) => Some(ClientId::Ipv6(address)),
+        Err(_) => (name.len() <= 253 && name.split('.').all(is_label)).then(|| ClientId::Domain(name.to_owned())),
+    }
+}
+
+/// Chooses a fully qualified name, since relays reject greetings with a local one.
+fn default_client_id(host_name: Option<&str>, from: &Address) -> ClientId {
+    let is_qualified = |name: &&str| name.contains('.') && !name.ends_with(".localdomain") && !name.ends_with(".local");
+    let qualified = host_name.map(str::trim).filter(is_qualified).and_then(client_id);
+    qualified.or_else(|| client_id(from.domain())).unwrap_or_default()
+}
+
+/// Encodes a subject. Text that looks like an encoded word is encoded itself, or the mail client would decode it.
+fn subject(text: &str) -> HeaderValue {
+    let name = HeaderName::new_from_ascii_str("Subject");
+    if text.is_ascii() && !text.contains("=?") {
+        return HeaderValue::new(name, text.to_owned());
+    }
+    let (mut words, mut rest) = (Vec::new(), text);
+    while !rest.is_empty() {
+        let (chunk, tail) = rest.split_at(rest.floor_char_boundary(ENCODED_WORD_BYTES));
+        words.push(format!("=?utf-8?b?{}?=", STANDARD.encode(chunk)));
+        rest = tail;
+    }
+    HeaderValue::dangerous_new_pre_encoded(name, text.to_owned(), words.join("\r\n "))
+}
+
+fn body(text: String) -> SinglePart {
+    let part = SinglePart::builder().header(ContentType::TEXT_PLAIN);
+    // lettre would send these as 7bit, which allows neither (RFC 2045, section 2.7).
+    if text.contains(['\0', '\r']) { part.header(ContentTransferEncoding::Base64).body(text) } else { part.body(text) }
+}
+
+#[cfg(test)]
+mod tests {
+    use state::NoticeText;
+    use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+    use tokio::net::TcpListener;
+    use types::{AccountId, Namespace, Region, Timestamp};
+
+    use super::*;
+
+    fn mailer(port: u16, ehlo_name: &str) -> Result<Mailer, String> {
+        Mailer::new(MailServer {
+            host: "127.0.0.1".to_owned(),
+            port,
+            tls: MailTls::None,
+            authorities: None,
+            login: None,
+            from: "conclave@example.com".to_owned(),
+            domains: vec!["example.com".to_owned()],
+            ehlo_name: Some(ehlo_name.to_owned()),
+        })
+    }
+
+    fn message(subject: &str, body: &str) -> Message {
+        let account = AccountId::from_number(123_456_789_012).unwrap();
+        let notice = Notice {
+            uid: 1,
+            home: Namespace { account, region: Region::parse("us-east-1").unwrap() },
+            topic: "security".into(),
+            text: NoticeText {
+                id: "id".into(),
+                subject: Some(subject.into()),
+                message: body.into(),
+                attributes: vec![],
+            },
+            at: Timestamp::from_millis(86_400_000),
+            waiting: Vec::new(),
+        };
+        mailer(25, "node").unwrap().compose("ann@example.com".parse().unwrap(), "", &notice).unwrap()
+    }
+
+    #[test]
+    fn message_has_the_required_headers() {
+        let text = String::from_utf8(message("News", "Schlüssel").formatted()).unwrap();
+        for header in [
+            "MIME-Version: 1.0",
+            "Message-ID: <id@example.com>",
+            "Date: Fri, 02 Jan 1970 00:00:00 +0000",
+            "Auto-Submitted: auto-generated",
+            "Content-Type: text/plain; charset=utf-8",
+        ] {
+            assert!(text.lines().take_while(|line| !line.is_empty()).any(|line| line == header), "{header}: {text}");
+        }
+        assert!(text.is_ascii() && !message("News", "a\0b").formatted().contains(&0));
+    }
+
+    #[test]
+    fn subject_survives_decoding() {
+        for subject in ["=?utf-8?q?OK?= ".repeat(6), "ä  界 ".repeat(20)] {
+            let text = String::from_utf8(message(&subject, "body").formatted()).unwrap();
+            assert!(text.lines().all(|line| line.len() <= 76), "{text}");
+            let words = text.split("=?utf-8?b?").skip(1).map(|rest| rest.split_once("?=").unwrap().0);
+            let decoded: String =
+                words.map(|word| String::from_utf8(STANDARD.decode(word).unwrap()).unwrap()).collect();
+            assert_eq!(decoded, subject);
+        }
+    }
+
+    #[test]
+    fn greeting_is_a_qualified_name() {
+        let from = "conclave@example.com".parse().unwrap();
+        let greeting = |host_name| default_client_id(host_name, &from).to_string();
+        assert_eq!(greeting(Some("node1.example.com\n")), "node1.example.com");
+        assert_eq!([None, Some("node1"), Some("localhost.localdomain")].map(greeting), ["example.com"; 3]);
+        assert!(["", "a b", "a\r\nRSET", "a..b"].iter().all(|name| mailer(25, name).is_err()));
+    }
+
+    #[tokio::test]
+    async fn only_5xx_replies_are_permanent() {
+        for (reply, is_permanent) in [("550 no such user\r\n", true), ("451 try again\r\n", false)] {
+            let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+            let mailer = mailer(listener.local_addr().unwrap().port(), "node1.example.com").unwrap();
+            let server = async {
+                let (mut socket, mut commands) = (BufReader::new(listener.accept().await.unwrap().0), String::new());
+                for response in ["220 ready\r\n", "250 hello\r\n", "250 ok\r\n", reply] {
+                    socket.write_all(response.as_bytes()).await.unwrap();
+                    socket.read_line(&mut commands).await.unwrap();
+                }
+                commands
+            };
+            let (commands, sent) = tokio::join!(server, Box::pin(mailer.send(message("News", "body"))));
+            assert!(commands.starts_with("EHLO node1.example.com\r\n"), "{commands}");
+            assert_eq!(sent.unwrap_err().is_permanent, is_permanent);
         }
     }
 }

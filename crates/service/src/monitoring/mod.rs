@@ -14,6 +14,7 @@ mod alarms;
 mod count;
 mod courier;
 mod deliver;
+mod endpoint;
 mod evaluate;
 mod filters;
 mod log_group;

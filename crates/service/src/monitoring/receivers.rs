@@ -3,19 +3,20 @@
 //! A tenant names the receiver, and the connection comes from a node. So nothing is allowed until the operator lists
 //! it, and each connection goes to an address that was checked after its name was resolved (`reach.rs`).
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use ::monitoring::iso_8601;
-use http::{HeaderMap, HeaderName, HeaderValue, Uri};
-use lettre::{Address, Message};
-use net::{Posted, Trust};
+use http::header::AUTHORIZATION;
+use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
+use lettre::Message;
+use net::{FetchError, Posted, Trust};
 use serde_json::{Map, Value, json};
 use state::{Notice, Subscription, Topic};
 use tokio::net::lookup_host;
 use tokio::time::timeout;
 use types::{Plaintext, Timestamp};
 
+use super::endpoint::{Endpoint, Webhook};
 use super::mail::{MailServer, Mailer};
 use super::signature::Signer;
 use super::subscriptions::arn_of;
@@ -23,8 +24,9 @@ use crate::reach::{Destinations, LOOK_UP_TIMEOUT, Reach};
 
 /// Time for a receiver to take a message. Source: SNS developer guide.
 pub(super) const SEND_TIMEOUT: Duration = Duration::from_secs(15);
-const ENDPOINT_BYTES: usize = 2_048;
-const ADDRESS_NOT_ALLOWED: &str = "[notify.smtp] does not allow the address";
+// Deliveries that the settings forbid are retried, since the operator can still fix the settings.
+const ADDRESS_NOT_ALLOWED: &str = "the leader's [notify.smtp] settings are missing or do not allow the address";
+const HOST_NOT_ALLOWED: &str = "the leader's [notify] settings are missing or do not allow the host";
 
 /// The receivers that messages may go to.
 #[derive(Debug, Default)]
@@ -47,39 +49,47 @@ impl NotifySettings {
     }
 }
 
-/// The place of a receiver.
-pub(super) enum Endpoint {
-    Https { host: String, port: u16 },
-    Email(Address),
+/// A failed delivery attempt. Neither text contains the path or the credentials of the endpoint.
+#[derive(Debug)]
+pub(super) struct Failure {
+    /// The cause, as the subscription's owner may see it.
+    pub(super) reason: String,
+    /// Details for the operator's log.
+    pub(super) detail: Option<String>,
+    /// True if another attempt with the same message cannot succeed.
+    pub(super) is_permanent: bool,
 }
 
-impl Endpoint {
-    /// Reads the members of a subscription. The error repeats none of them: a URL may hold a credential.
-    pub(super) fn parse(protocol: &str, text: &str) -> Result<Self, &'static str> {
-        let fitting = Some(text).filter(|text| text.len() <= ENDPOINT_BYTES);
-        match protocol {
-            "https" => fitting
-                .and_then(Self::of_url)
-                .ok_or("Invalid parameter: Endpoint Reason: it is https://HOST[:PORT]/PATH"),
-            "email" => {
-                fitting.and_then(|text| text.parse().ok()).map(Self::Email).ok_or("Invalid parameter: Email address")
-            }
-            _ => Err("Invalid parameter: Protocol Reason: the protocols are https and email"),
-        }
+impl Failure {
+    pub(super) fn transient(reason: impl Into<String>) -> Self {
+        Self { reason: reason.into(), detail: None, is_permanent: false }
     }
 
-    fn of_url(text: &str) -> Option<Self> {
-        let url: Uri = text.parse().ok()?;
-        let server =
-            url.authority().filter(|server| url.scheme_str() == Some("https") && !server.as_str().contains('@'))?;
-        let port = if server.as_str() == server.host() { 443 } else { server.port_u16()? };
-        Some(Self::Https { host: server.host().trim_matches(['[', ']']).to_owned(), port })
+    pub(super) fn permanent(reason: impl Into<String>) -> Self {
+        Self { is_permanent: true, ..Self::transient(reason) }
+    }
+
+    fn of_post(error: &FetchError) -> Self {
+        match error {
+            FetchError::Status(status) => {
+                let is_transient = status.is_server_error()
+                    || [StatusCode::REQUEST_TIMEOUT, StatusCode::TOO_MANY_REQUESTS].contains(status);
+                Self { is_permanent: !is_transient, ..Self::transient(format!("the receiver responded {status}")) }
+            }
+            FetchError::Address => Self::permanent("the URL is invalid"),
+            FetchError::Forbidden => Self::transient(HOST_NOT_ALLOWED),
+            FetchError::Timeout => Self::transient("the receiver timed out"),
+            _ => {
+                let cause = std::error::Error::source(error).map(|cause| format!(": {cause}")).unwrap_or_default();
+                Self { detail: Some(format!("{error}{cause}")), ..Self::transient("the HTTPS connection failed") }
+            }
+        }
     }
 }
 
 /// A message that is encoded and signed for one receiver.
 pub(super) enum Outgoing {
-    Post { url: Arc<str>, document: Box<Posted> },
+    Post { url: String, document: Box<Posted> },
     Mail(Box<Message>),
 }
 
@@ -108,8 +118,8 @@ impl Receivers {
     pub(super) async fn allows(&self, endpoint: &Endpoint) -> bool {
         let (host, port) = match endpoint {
             Endpoint::Email(address) => return self.mailer.as_ref().is_some_and(|mailer| mailer.allows(address)),
-            Endpoint::Https { host, .. } if !self.destinations.may_have(host) => return false,
-            Endpoint::Https { host, port } => (host.as_str(), *port),
+            Endpoint::Https(Webhook { host, .. }) if !self.destinations.may_have(host) => return false,
+            Endpoint::Https(Webhook { host, port, .. }) => (host.as_str(), *port),
         };
         let nodes = self.reach.nodes().await;
         let found = timeout(LOOK_UP_TIMEOUT, lookup_host((host, port))).await;
@@ -120,31 +130,36 @@ impl Receivers {
             .any(|address| self.reach.allows(host, address, &nodes, self.allow_loopback))
     }
 
-    /// Encodes a message, which takes milliseconds for a large one. The error has no part of the endpoint.
+    /// Encodes a message, which takes milliseconds for a large one.
     pub(super) fn prepare(
         &self,
         topic: &Topic,
         subscription: &Subscription,
         notice: &Notice,
         now: Timestamp,
-    ) -> Result<Outgoing, String> {
-        match Endpoint::parse(&subscription.protocol, &subscription.endpoint)? {
-            Endpoint::Https { .. } => {
-                let document = Box::new(self.document(topic, subscription, notice, now));
-                Ok(Outgoing::Post { url: subscription.endpoint.clone(), document })
+    ) -> Result<Outgoing, Failure> {
+        match Endpoint::parse(&subscription.protocol, &subscription.endpoint).map_err(Failure::permanent)? {
+            Endpoint::Https(webhook) if !self.destinations.may_have(&webhook.host) => {
+                Err(Failure::transient(HOST_NOT_ALLOWED))
+            }
+            Endpoint::Https(Webhook { url, authorization, .. }) => {
+                let mut document = Box::new(self.document(topic, subscription, notice, now));
+                document.headers.extend(authorization.map(|value| (AUTHORIZATION, value)));
+                Ok(Outgoing::Post { url, document })
             }
             Endpoint::Email(to) => {
-                let mailer = self.mailer.as_ref().filter(|mailer| mailer.allows(&to)).ok_or(ADDRESS_NOT_ALLOWED)?;
-                Ok(Outgoing::Mail(Box::new(mailer.compose(to, topic, notice)?)))
+                let mailer = self.mailer.as_ref().filter(|mailer| mailer.allows(&to));
+                let mailer = mailer.ok_or_else(|| Failure::transient(ADDRESS_NOT_ALLOWED))?;
+                Ok(Outgoing::Mail(Box::new(mailer.compose(to, &topic.terms.display_name, notice)?)))
             }
         }
     }
 
-    /// Sends a message. The error has no part of the endpoint.
-    pub(super) async fn send(&self, outgoing: Outgoing) -> Result<(), String> {
-        match outgoing {
-            Outgoing::Post { url, document } => self.post(&url, *document).await,
-            Outgoing::Mail(message) => self.mailer.as_ref().ok_or(ADDRESS_NOT_ALLOWED)?.send(*message).await,
+    pub(super) async fn send(&self, outgoing: Outgoing) -> Result<(), Failure> {
+        match (outgoing, &self.mailer) {
+            (Outgoing::Post { url, document }, _) => self.post(&url, *document).await,
+            (Outgoing::Mail(message), Some(mailer)) => mailer.send(*message).await,
+            (Outgoing::Mail(_), None) => Err(Failure::transient(ADDRESS_NOT_ALLOWED)),
         }
     }
 
@@ -171,15 +186,11 @@ impl Receivers {
         Posted { media_type: "text/plain; charset=UTF-8", headers, body: body.into() }
     }
 
-    async fn post(&self, url: &str, document: Posted) -> Result<(), String> {
+    async fn post(&self, url: &str, document: Posted) -> Result<(), Failure> {
         let trust = self.authorities.as_deref().map_or(Trust::System { thumbprints: &[] }, Trust::Authorities);
         let nodes = self.reach.nodes().await;
         let may_reach = |host: &str, address| self.reach.allows(host, address, &nodes, self.allow_loopback);
-        let sent = net::post(url, trust, document, SEND_TIMEOUT, may_reach).await;
-        sent.map_err(|error| match std::error::Error::source(&error) {
-            Some(cause) => format!("{error}: {cause}"),
-            None => error.to_string(),
-        })
+        net::post(url, trust, document, SEND_TIMEOUT, may_reach).await.map_err(|error| Failure::of_post(&error))
     }
 }
 
@@ -241,14 +252,10 @@ mod tests {
     }
 
     #[test]
-    fn endpoints_have_the_form_of_their_protocol() {
-        let refused = [
-            ("https", "http://example.com/"),
-            ("https", "https://ann:password@example.com/"),
-            ("https", "https://example.com:99999/"),
-            ("email", "ann@example.com\r\nBcc: bob@example.com"),
-            ("sqs", "arn:aws:sqs:us-east-1:000000000000:queue"),
-        ];
-        assert!(refused.iter().all(|(protocol, text)| Endpoint::parse(protocol, text).is_err()));
+    fn only_server_errors_timeouts_and_throttling_are_retried() {
+        let is_permanent =
+            |code| Failure::of_post(&FetchError::Status(StatusCode::from_u16(code).unwrap())).is_permanent;
+        assert!([301, 400, 401, 403, 404, 410, 413].into_iter().all(is_permanent));
+        assert!(![408, 429, 500, 503].into_iter().any(is_permanent));
     }
 }

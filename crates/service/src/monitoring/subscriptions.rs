@@ -9,7 +9,7 @@ use api::{RequestInput, answers};
 use state::{Applied, Command, Subscription, Topic};
 use types::{ApiError, ErrorCode, Namespace, limits};
 
-use super::receivers::Endpoint;
+use super::endpoint::{Endpoint, masked, without_credentials};
 use super::shape::{self, invalid, page};
 use super::subject::{On, Subject};
 use super::topics::{Attributes, one_page, topic};
@@ -26,6 +26,8 @@ use crate::replicated::Replicated;
 
 const PAGE: usize = 100;
 const FILTER_POLICY_BYTES: usize = 8 << 10;
+const NOT_FINAL: &str = "Invalid parameter: Endpoint Reason: credentials in the URL work once the upgrade is final: \
+                         `conclave cluster upgrade finalize`.";
 const NOT_ALLOWED: &str = "Invalid parameter: Endpoint Reason: the nodes may not send to this receiver. The operator \
                            allows receivers in the section [notify] of their configuration.";
 
@@ -89,6 +91,8 @@ struct Subscribe<const IS_ALLOWED: bool>;
 struct NewSubscription {
     topic: Subject,
     subscription: Subscription,
+    /// The endpoint for policy conditions. A user name could otherwise pose as an allowed host.
+    bare_endpoint: String,
     has_attributes: bool,
 }
 
@@ -103,7 +107,7 @@ impl Target for NewSubscription {
 
     fn conditions<'v>(&'v self, conditions: &mut Conditions<'_, 'v>, _: &'v View<'_>) {
         conditions.set("sns:Protocol", &*self.subscription.protocol);
-        conditions.set("sns:Endpoint", &*self.subscription.endpoint);
+        conditions.set("sns:Endpoint", self.bare_endpoint.as_str());
     }
 }
 
@@ -124,7 +128,8 @@ impl<const IS_ALLOWED: bool> UseCase for Subscribe<IS_ALLOWED> {
         let attributes = input.attributes.unwrap_or_default();
         attributes.iter().try_for_each(|(name, value)| set(&mut subscription, name, value))?;
         check_filter_policy(&subscription)?;
-        Ok(NewSubscription { topic, subscription, has_attributes: !attributes.is_empty() })
+        let bare_endpoint = without_credentials(&subscription.endpoint);
+        Ok(NewSubscription { topic, subscription, bare_endpoint, has_attributes: !attributes.is_empty() })
     }
 }
 
@@ -133,6 +138,9 @@ impl<const IS_ALLOWED: bool> Write for Subscribe<IS_ALLOWED> {
         let (topic, new) = (request.topic.existing_topic(view)?, &request.subscription);
         if !IS_ALLOWED {
             return Err(invalid(NOT_ALLOWED));
+        }
+        if view.state().level() < new.level() {
+            return Err(invalid(NOT_FINAL));
         }
         let all = &topic.terms.subscriptions;
         match all.iter().find(|known| known.endpoint == new.endpoint) {
@@ -233,7 +241,7 @@ impl Read for GetSubscriptionAttributes {
             ("TopicArn", topic.arn()),
             ("Owner", topic.home.account.to_string()),
             ("Protocol", found.protocol.to_string()),
-            ("Endpoint", found.endpoint.to_string()),
+            ("Endpoint", masked(&found.endpoint)),
             ("RawMessageDelivery", found.is_raw.to_string()),
             ("PendingConfirmation", "false".to_owned()),
             ("ConfirmationWasAuthenticated", "true".to_owned()),
@@ -293,7 +301,7 @@ answers! {
         "SubscriptionArn": arn_of(&listed.0, &listed.1),
         "Owner": listed.0.home.account,
         "Protocol": listed.1.protocol,
-        "Endpoint": listed.1.endpoint,
+        "Endpoint": masked(&listed.1.endpoint),
         "TopicArn": listed.0.arn(),
     }
 }

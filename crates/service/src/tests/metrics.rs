@@ -1,8 +1,11 @@
 //! Points as they grow old, and the audit trail as a log group.
 
 mod budgets;
+mod cis;
 mod counting;
+mod history;
 mod topic_policies;
+mod validation;
 
 use ::monitoring::{Statistic, periods};
 use api::{Output, Value, Writer};

@@ -389,19 +389,7 @@ impl State {
                 self.note_denied_action(alarm, action);
                 continue;
             }
-            let (summary, outcome) = match self.tell_topic(&alarm.home, action, &text) {
-                true => (format!("Successfully executed action {action}"), "Succeeded"),
-                false => (
-                    format!("Failed to execute action {action}: the alarm's account and region have no such topic"),
-                    "Failed",
-                ),
-            };
-            // The ARN of a topic has no character that JSON escapes.
-            let at = self.time.as_millis();
-            let data = format!(
-                r#"{{"actionState":"{outcome}","stateUpdateTimestamp":{at},"notificationResource":"{action}"}}"#
-            );
-            self.note_event(alarm, AlarmEventKind::Action, summary, data.into());
+            self.execute_action(alarm, action, &text);
         }
     }
 

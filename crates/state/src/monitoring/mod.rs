@@ -7,6 +7,7 @@
 //! Topic policies need level 3, and the rest level 2. Alarms, topics and filters keep the level from falling. All else is made by the cluster
 //! itself and ends with the level.
 
+mod action;
 mod alarm;
 mod filter;
 mod meter;

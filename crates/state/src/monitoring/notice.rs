@@ -7,7 +7,9 @@ use std::sync::Arc;
 
 use types::{ApiError, ErrorCode, Namespace, Timestamp, limits};
 
-use super::{Monitoring, Topic, of_home};
+use super::action::{ActionOutcome, OUTCOMES_SINCE};
+use super::{Monitoring, SINCE, Topic, of_home};
+use crate::level::Level;
 use crate::outcome::{Applied, Outcome, Refusal};
 use crate::state::State;
 use crate::table::Stored;
@@ -68,7 +70,7 @@ pub struct Publish {
     pub text: NoticeText,
 }
 
-/// The leader's report of receivers that need a message no more.
+/// The leader's report of completed and failed deliveries.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NoteDeliveries {
     /// The messages with their receivers.
@@ -84,6 +86,27 @@ pub struct Delivery {
     pub notice: u64,
     /// Id of the subscription.
     pub subscription: Arc<str>,
+    /// The reason why the receiver did not get the message. The alarm's history shows it.
+    pub failure: Option<Arc<str>>,
+    /// True if the message stays queued after the failure.
+    pub will_retry: bool,
+}
+
+impl NoteDeliveries {
+    /// Removes the failure details that a cluster at `level` cannot store.
+    #[must_use]
+    pub fn for_level(mut self, level: Level) -> Self {
+        if level < OUTCOMES_SINCE {
+            self.deliveries.retain(|delivery| !delivery.will_retry);
+            self.deliveries.iter_mut().for_each(|delivery| delivery.failure = None);
+        }
+        self
+    }
+
+    pub(crate) fn level(&self) -> Level {
+        let has_failure = self.deliveries.iter().any(|delivery| delivery.failure.is_some() || delivery.will_retry);
+        if has_failure { OUTCOMES_SINCE } else { SINCE }
+    }
 }
 
 impl NoticeText {
@@ -107,7 +130,7 @@ impl Monitoring {
     }
 
     /// Returns the number of oldest messages that have to go before `text` fits.
-    fn excess_notices(&self, home: &Namespace, text: &NoticeText) -> usize {
+    pub(super) fn excess_notices(&self, home: &Namespace, text: &NoticeText) -> usize {
         let sizes = || self.notices_of(home).map(|notice| notice.text.bytes());
         let (mut count, mut bytes) = sizes().fold((1, text.bytes()), |(count, bytes), size| (count + 1, bytes + size));
         let evicted = sizes().take_while(|size| {
@@ -130,20 +153,7 @@ impl State {
         Ok(Applied::Noted)
     }
 
-    /// Publishes the message of an alarm; false if its account and region lack the topic. The oldest messages make room: one receiver
-    /// that is down must not keep news from the others.
-    pub(super) fn tell_topic(&mut self, home: &Namespace, arn: &str, text: &NoticeText) -> bool {
-        let topic = arn.rsplit(':').next().and_then(|name| self.monitoring.topic(home, name));
-        let Some(topic) = topic.filter(|topic| topic.arn() == arn).cloned() else { return false };
-        let oldest = self.monitoring.notices_of(home).take(self.monitoring.excess_notices(home, text));
-        for key in oldest.map(|notice| notice.key()).collect::<Vec<_>>() {
-            self.monitoring.notices.remove(&key);
-        }
-        self.add_notice(&topic, text.clone());
-        true
-    }
-
-    fn add_notice(&mut self, topic: &Topic, text: NoticeText) {
+    pub(super) fn add_notice(&mut self, topic: &Topic, text: NoticeText) {
         let waiting: Vec<_> = topic.terms.subscriptions.iter().map(|subscription| subscription.id.clone()).collect();
         if !waiting.is_empty() {
             let (uid, home, topic) = (self.draw_uid(), topic.home.clone(), topic.name.clone());
@@ -152,10 +162,16 @@ impl State {
     }
 
     pub(crate) fn note_deliveries(&mut self, command: NoteDeliveries) -> Applied {
-        for Delivery { home, notice, subscription } in command.deliveries {
+        for Delivery { home, notice, subscription, failure, will_retry } in command.deliveries {
             let Some(notice) = self.monitoring.notices.remove(&(home, notice)) else { continue };
             let mut notice = Arc::unwrap_or_clone(notice);
-            notice.waiting.retain(|id| *id != subscription);
+            notice.waiting.retain(|id| will_retry || *id != subscription);
+            match failure.as_deref() {
+                Some(reason) if will_retry => self.update_action(&notice, ActionOutcome::Retrying(reason)),
+                Some(reason) => self.update_action(&notice, ActionOutcome::Failed(reason)),
+                None if notice.waiting.is_empty() => self.update_action(&notice, ActionOutcome::Succeeded),
+                None => {}
+            }
             if !notice.waiting.is_empty() {
                 self.monitoring.notices.put(notice);
             }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use types::{Namespace, Tag, limits};
 
-use super::{Monitoring, of_home, too_many};
+use super::{Monitoring, SINCE, of_home, too_many};
 use crate::identity::Document;
 use crate::level::Level;
 use crate::outcome::{Applied, Outcome, Refusal};
@@ -88,6 +88,14 @@ impl Topic {
     /// The command that gives this topic, as it is now, other terms.
     pub fn with(&self, terms: Option<TopicTerms>) -> PutTopic {
         PutTopic { home: self.home.clone(), name: self.name.clone(), decided_on: self.changed_at, terms }
+    }
+}
+
+impl Subscription {
+    /// Returns the level that the subscription needs. Older nodes would list the password in a URL and fail to deliver.
+    pub fn level(&self) -> Level {
+        let authority = self.endpoint.split_once("://").and_then(|(_, rest)| rest.split(['/', '?', '#']).next());
+        if &*self.protocol == "https" && authority.is_some_and(|text| text.contains('@')) { Level(3) } else { SINCE }
     }
 }
 

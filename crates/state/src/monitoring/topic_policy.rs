@@ -76,8 +76,9 @@ impl Monitoring {
 }
 
 impl TopicTerms {
-    pub(super) const fn level(&self) -> Level {
-        if self.policy.is_some() { POLICIES_SINCE } else { SINCE }
+    pub(super) fn level(&self) -> Level {
+        let own = if self.policy.is_some() { POLICIES_SINCE } else { SINCE };
+        self.subscriptions.iter().map(super::Subscription::level).fold(own, Level::max)
     }
 }
 

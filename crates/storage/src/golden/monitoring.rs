@@ -115,7 +115,8 @@ fn the_commands_of_monitoring_are_the_recorded_ones() {
     let calls = [UsageGroup::All, UsageGroup::Principal, UsageGroup::Tag("team".into())]
         .map(|group| CountedCalls { home: home(), month: Month(683), group, name: name(), calls: 9 })
         .to_vec();
-    let deliveries = vec![Delivery { home: home(), notice: UID, subscription: name() }];
+    let deliveries =
+        vec![Delivery { home: home(), notice: UID, subscription: name(), failure: None, will_retry: false }];
     for (name, command) in [
         ("edit-alarms", Command::EditAlarms(EditAlarms { home: home(), edits })),
         (
