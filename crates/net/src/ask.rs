@@ -1,21 +1,28 @@
 //! One request to a server of others, with an answer that is read piece by piece. No redirect is followed.
 
-use std::fmt;
 use std::net::SocketAddr;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+use std::{fmt, io};
 
-use http::header::HOST;
+use http::header::{CONTENT_LENGTH, HOST, PROXY_AUTHORIZATION};
 use http::uri::{PathAndQuery, Scheme};
-use http::{Request, Response, StatusCode, Uri};
+use http::{Method, Request, Response, StatusCode, Uri};
 use http_body_util::{BodyExt, Full};
 use hyper::body::{Bytes, Incoming};
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use rustls::pki_types::ServerName;
-use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::sync::Notify;
+use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::fetch::{FetchError, HTTPS_PORT, Trust, for_http, reach};
+use crate::proxy::{Proxies, check_target};
 
 const HTTP_PORT: u16 = 80;
 
@@ -81,33 +88,151 @@ pub async fn ask(
     trust: Trust<'_>,
     may_reach: impl Fn(&str, SocketAddr) -> bool,
 ) -> Result<Answered, FetchError> {
-    let mut request = request.map(Full::new);
-    let uri = request.uri().clone();
-    let authority = uri.authority().filter(|authority| !authority.as_str().contains('@')).ok_or(FetchError::Address)?;
-    let host = authority.host();
-    let host = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
-    *request.uri_mut() = Uri::from(uri.path_and_query().cloned().unwrap_or_else(|| PathAndQuery::from_static("/")));
-    if !request.headers().contains_key(HOST) {
-        let value = authority.as_str().parse().map_err(|_| FetchError::Address)?;
-        request.headers_mut().insert(HOST, value);
-    }
-    if uri.scheme() == Some(&Scheme::HTTP) {
-        return exchange(reach(host, authority.port_u16().unwrap_or(HTTP_PORT), may_reach).await?, request).await;
-    }
-    let name = ServerName::try_from(host.to_owned()).map_err(|_| FetchError::Address)?;
-    let tls = TlsConnector::from(for_http(trust)?);
-    let socket = reach(host, authority.port_u16().unwrap_or(HTTPS_PORT), may_reach).await?;
-    exchange(tls.connect(name, socket).await.map_err(FetchError::Connection)?, request).await
+    ask_via(request, Route { trust, proxies: &Proxies::default(), stall_timeout: Duration::MAX }, may_reach).await
 }
 
-async fn exchange(
-    stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
-    request: Request<Full<Bytes>>,
+/// Connection settings for [`ask_via`].
+#[derive(Clone, Copy, Debug)]
+pub struct Route<'a> {
+    /// The CAs of the server.
+    pub trust: Trust<'a>,
+    /// The proxies to choose from.
+    pub proxies: &'a Proxies,
+    /// Time without a successful write after which a request that has no response yet fails. A slow upload that makes
+    /// progress never times out.
+    pub stall_timeout: Duration,
+}
+
+/// Sends a request like [`ask`], through a proxy if `route` has one for it. `may_reach` always applies to the server.
+///
+/// # Errors
+/// [`FetchError`] if there is no response.
+pub async fn ask_via(
+    request: Request<Bytes>,
+    route: Route<'_>,
+    may_reach: impl Fn(&str, SocketAddr) -> bool,
 ) -> Result<Answered, FetchError> {
+    let progress = Arc::new(Notify::new());
+    let stalled = async { while timeout(route.stall_timeout, progress.notified()).await.is_ok() {} };
+    tokio::select! {
+        response = Box::pin(send(request, route, may_reach, progress.clone())) => response,
+        () = stalled => Err(FetchError::Timeout),
+    }
+}
+
+async fn send(
+    request: Request<Bytes>,
+    route: Route<'_>,
+    may_reach: impl Fn(&str, SocketAddr) -> bool,
+    progress: Arc<Notify>,
+) -> Result<Answered, FetchError> {
+    let uri = request.uri().clone();
+    let origin = Origin::of(&uri)?;
+    let mut request = in_origin_form(request)?;
+    let stream: Box<dyn Stream> = match route.proxies.select(&uri, &origin)? {
+        None => Box::new(Watched { stream: reach(&origin.host, origin.port, may_reach).await?, progress }),
+        Some(proxy) => {
+            check_target(&origin, may_reach).await?;
+            let stream = Box::new(Watched { stream: proxy.connect().await?, progress });
+            if origin.is_tls {
+                proxy.tunnel(stream, &origin).await?
+            } else {
+                *request.uri_mut() = uri;
+                request.headers_mut().extend(proxy.authorization.map(|value| (PROXY_AUTHORIZATION, value)));
+                stream
+            }
+        }
+    };
+    let stream = origin.secure(stream, route.trust).await?;
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(FetchError::Http)?;
     let connection = AbortOnDropHandle::new(tokio::spawn(connection));
     let response = sender.send_request(request).await.map_err(FetchError::Http)?;
     Ok(Answered { response, _connection: connection })
+}
+
+/// Moves the authority of the URI into `Host`, and adds `Content-Length`.
+fn in_origin_form(request: Request<Bytes>) -> Result<Request<Full<Bytes>>, FetchError> {
+    let (mut head, body) = request.into_parts();
+    let host = head.uri.authority().and_then(|authority| authority.as_str().parse().ok());
+    head.headers.entry(HOST).or_insert(host.ok_or(FetchError::Address)?);
+    if [Method::POST, Method::PUT].contains(&head.method) {
+        // Hyper omits the header for an empty body, and some servers respond to that with 411.
+        head.headers.insert(CONTENT_LENGTH, body.len().into());
+    }
+    head.uri = Uri::from(head.uri.path_and_query().cloned().unwrap_or_else(|| PathAndQuery::from_static("/")));
+    Ok(Request::from_parts(head, Full::new(body)))
+}
+
+/// A socket, possibly with TLS or a tunnel on top.
+pub(crate) trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
+
+impl<S: AsyncRead + AsyncWrite + Unpin + Send> Stream for S {}
+
+/// The server that a URI names. It is displayed as `host:port`.
+pub(crate) struct Origin {
+    /// An IPv6 address has no brackets here.
+    pub(crate) host: String,
+    pub(crate) port: u16,
+    pub(crate) is_tls: bool,
+}
+
+impl Origin {
+    pub(crate) fn of(uri: &Uri) -> Result<Self, FetchError> {
+        let authority = uri.authority().filter(|authority| !authority.as_str().contains('@'));
+        let authority = authority.ok_or(FetchError::Address)?;
+        let is_tls = uri.scheme() != Some(&Scheme::HTTP);
+        let port = authority.port_u16().unwrap_or(if is_tls { HTTPS_PORT } else { HTTP_PORT });
+        Ok(Self { host: authority.host().trim_matches(['[', ']']).to_owned(), port, is_tls })
+    }
+
+    /// Starts TLS on a connection to this server, if its scheme requires it.
+    pub(crate) async fn secure(
+        &self,
+        stream: Box<dyn Stream>,
+        trust: Trust<'_>,
+    ) -> Result<Box<dyn Stream>, FetchError> {
+        if !self.is_tls {
+            return Ok(stream);
+        }
+        let name = ServerName::try_from(self.host.clone()).map_err(|_| FetchError::Address)?;
+        let handshake = Box::pin(TlsConnector::from(for_http(trust)?).connect(name, stream));
+        Ok(Box::new(handshake.await.map_err(FetchError::Connection)?))
+    }
+}
+
+impl fmt::Display for Origin {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { host, port, .. } = self;
+        if host.contains(':') { write!(f, "[{host}]:{port}") } else { write!(f, "{host}:{port}") }
+    }
+}
+
+/// A stream that reports each successful write.
+struct Watched<S> {
+    stream: S,
+    progress: Arc<Notify>,
+}
+
+impl<S: Stream> AsyncRead for Watched<S> {
+    fn poll_read(mut self: Pin<&mut Self>, context: &mut Context<'_>, into: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_read(context, into)
+    }
+}
+
+impl<S: Stream> AsyncWrite for Watched<S> {
+    fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        let written = std::task::ready!(Pin::new(&mut self.stream).poll_write(context, bytes))?;
+        self.progress.notify_one();
+        Poll::Ready(Ok(written))
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_flush(context)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_shutdown(context)
+    }
 }
 
 #[cfg(test)]
@@ -142,5 +267,14 @@ mod tests {
         assert_eq!(answered.whole(3).await.unwrap(), b"why");
         assert!(matches!(asked(true).await.unwrap().whole(2).await, Err(FetchError::Body)));
         assert!(matches!(asked(false).await, Err(FetchError::Forbidden)));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn stalled_request_times_out() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let request = Request::get(format!("http://{}/", listener.local_addr().unwrap())).body(Bytes::new()).unwrap();
+        let (trust, proxies) = (Trust::System { thumbprints: &[] }, &Proxies::default());
+        let response = ask_via(request, Route { trust, proxies, stall_timeout: Duration::from_mins(1) }, |_, _| true);
+        assert!(matches!(response.await, Err(FetchError::Timeout)));
     }
 }

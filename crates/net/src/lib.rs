@@ -23,6 +23,7 @@ pub mod identity;
 mod peering;
 pub mod pki;
 mod plain_http;
+mod proxy;
 mod refused;
 mod seen;
 pub mod serve;
@@ -32,10 +33,11 @@ mod together;
 mod unsent;
 mod wrong_server;
 
-pub use ask::{Answered, ask};
+pub use ask::{Answered, Route, ask, ask_via};
 pub use fetch::{Asked, FetchError, Posted, Trust, connect_tls, fetch, post};
 pub use handler::{Answering, Handler};
 pub use identity::{ClientIdentity, PeerIdentity};
+pub use proxy::Proxies;
 pub use refused::Lately;
 pub use serve::{
     ConnectionInfo, Leaving, ListenerLimits, ListenerStats, ServeHandle, serve, serve_peers, serve_plaintext,
