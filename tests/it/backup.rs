@@ -5,6 +5,7 @@ use std::fs::{self, File};
 use std::io::BufReader;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -16,6 +17,8 @@ use storage::backup::BackupReader;
 use tempfile::TempDir;
 use testkit::store::{BUCKET, PROFILE};
 use testkit::{Canary, Cluster, PATIENCE, Program, StoreServer, requests, until};
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use types::SecretArn;
 use uuid::Uuid;
@@ -245,4 +248,56 @@ async fn stores_get_backups_from_commands_and_from_the_schedule() {
     let listed = cluster.conclave(["backup", "list", "--output", "json"]).run().unwrap().json().unwrap();
     let names = listed["backups"].as_array().unwrap().iter().map(|backup| &backup["name"]);
     assert_eq!(names.collect::<Vec<_>>(), [&made["name"], &told["last"]["name"]]);
+}
+
+/// Starts an HTTP proxy whose tunnels all lead to the store. Returns its URL and the number of tunnels so far.
+async fn proxy_to(store: &StoreServer) -> Result<(String, Arc<AtomicUsize>)> {
+    let listener = TcpListener::bind("127.0.0.1:0").await?;
+    let (url, tunnels) = (format!("http://{}", listener.local_addr()?), Arc::new(AtomicUsize::new(0)));
+    let (target, count) = (store.endpoint().replace("https://", ""), tunnels.clone());
+    tokio::spawn(async move {
+        while let Ok((client, _)) = listener.accept().await {
+            count.fetch_add(1, Ordering::Relaxed);
+            let target = target.clone();
+            tokio::spawn(async move {
+                let (mut client, mut head) = (tokio::io::BufReader::new(client), String::new());
+                while client.read_line(&mut head).await? > "\r\n".len() {}
+                client.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await?;
+                tokio::io::copy_bidirectional(&mut client, &mut TcpStream::connect(target).await?).await
+            });
+        }
+    });
+    Ok((url, tunnels))
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn versioned_bucket_behind_a_proxy_shows_deleted_backups() {
+    let store = StoreServer::start().await.unwrap();
+    store.enable_versioning().await.unwrap();
+    let (proxy, tunnels) = proxy_to(&store).await.unwrap();
+    let cluster = Cluster::start_with(1, &[("HTTPS_PROXY", &proxy)]).unwrap();
+    let json =
+        |arguments: &[&str]| cluster.conclave(arguments).args(["--output", "json"]).run().unwrap().json().unwrap();
+    cluster.conclave(["secret", "create", "ops/s3"]).stdin(store.credentials()).run().unwrap().success().unwrap();
+    let key = json(&["key", "create"]);
+    let (place, endpoint, ca) =
+        (format!("s3://{BUCKET}/prod"), store.endpoint(), store.ca_file().display().to_string());
+    let set = ["backup", "schedule", "set", "--every", "1h", "--credentials-secret", "ops/s3", "--to", &place];
+    json(&[&set[..], &["--endpoint-url", &endpoint, "--s3-ca", &ca, "--s3-addressing-style", "virtual"]].concat());
+    let shown = turn(&cluster, false).unwrap();
+    assert_eq!(shown["schedule"]["addressing_style"], "virtual");
+    assert_ne!(tunnels.load(Ordering::Relaxed), 0);
+
+    let name = shown["last"]["name"].as_str().unwrap();
+    store.delete(&format!("prod/{name}")).await.unwrap();
+    assert_eq!(json(&["backup", "list"])["backups"][0]["name"], name);
+    let status = json(&["key", "shred-status", key["KeyMetadata"]["KeyId"].as_str().unwrap()]);
+    assert_eq!(status["backups"], "1 of the scheduled ones may have it");
+
+    let before = tunnels.load(Ordering::Relaxed);
+    let check = cluster.conclave(["backup", "check", &format!("{place}/{name}"), "--s3-profile", PROFILE]);
+    let check = check.envs([("AWS_CONFIG_FILE", store.aws_config())]).envs([("HTTPS_PROXY", &proxy)]);
+    check.run().unwrap().success().unwrap();
+    assert!(tunnels.load(Ordering::Relaxed) > before);
 }

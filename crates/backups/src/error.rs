@@ -27,23 +27,47 @@ pub enum PlaceError {
         #[source]
         source: io::Error,
     },
-    /// The store cannot be asked.
-    #[error("the store cannot be reached")]
-    Unreachable(#[from] FetchError),
-    /// The store has taken too long.
-    #[error("the store does not answer")]
-    Silent,
-    /// The store refuses.
+    /// The endpoint, region or credentials of a store are invalid.
+    #[error("{0}")]
+    Settings(String),
+    /// The connection to the store failed.
+    #[error("the store cannot be reached at {endpoint}")]
+    Unreachable {
+        /// The URL of the store.
+        endpoint: String,
+        /// The cause.
+        source: FetchError,
+    },
+    /// The store at this URL neither accepted nor sent data in time.
+    #[error("the store at {0} stopped responding")]
+    Silent(String),
+    /// The store at this URL accepts data more slowly than a node must send it.
+    #[error("the store at {0} is too slow: a backup needs a link of about 250 kbit/s")]
+    TooSlow(String),
+    /// The store returned an error.
     #[error("the store answers {status}{why}")]
     Refused {
-        /// The status of the answer.
+        /// The status of the response.
         status: StatusCode,
-        /// The words of the store behind a colon, if it has any.
+        /// The S3 error code; empty if the response has none.
+        code: String,
+        /// The code and message of the store, each after a colon.
         why: String,
     },
-    /// An answer that is not of S3's form.
-    #[error("the store's answer cannot be read")]
+    /// A response that does not follow the S3 protocol.
+    #[error("the store's response is not valid S3: check that the endpoint is the store's S3 API")]
     Answer,
+    /// The object with this key was overwritten during its download.
+    #[error("{0} was replaced while it was being read")]
+    Replaced(String),
+    /// An upload failed after it may have created an object, and the object was not removed.
+    #[error("{key} may remain in the bucket without having been verified")]
+    Unverified {
+        /// The key of the object.
+        key: String,
+        /// The failure of the upload.
+        source: Box<Self>,
+    },
     /// A listing exceeds a limit.
     #[error(
         "the store lists more than {limit} {unit}: delete old backups, or check that the store paginates correctly"
@@ -91,6 +115,21 @@ impl PlaceError {
 
     /// Returns whether the store keeps an object from being deleted.
     pub fn is_locked(&self) -> bool {
-        matches!(self, Self::Refused { status, .. } if matches!(*status, StatusCode::FORBIDDEN | StatusCode::CONFLICT))
+        match self {
+            Self::Refused { status: StatusCode::FORBIDDEN | StatusCode::CONFLICT, .. } => true,
+            // MinIO reports Object Lock with status 400.
+            Self::Refused { code, why, .. } => code == "ObjectLocked" || why.contains("WORM protected"),
+            _ => false,
+        }
+    }
+
+    /// Returns the status of a store's error response.
+    pub(crate) const fn status(&self) -> Option<StatusCode> {
+        if let Self::Refused { status, .. } = self { Some(*status) } else { None }
+    }
+
+    /// Returns whether the store responded with this S3 error code.
+    pub(crate) fn has_code(&self, expected: &str) -> bool {
+        matches!(self, Self::Refused { code, .. } if code == expected)
     }
 }

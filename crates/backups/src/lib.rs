@@ -28,7 +28,7 @@ mod words;
 
 #[cfg(any(test, fuzzing))]
 pub use bucket::fuzz;
-pub use bucket::{Bucket, Credentials, MayReach, Store};
+pub use bucket::{AddressingStyle, Bucket, Credentials, MayReach, Store};
 pub use directory::replace;
 pub use error::PlaceError;
 pub use listing::{Found, Listing, Problem};

@@ -20,10 +20,11 @@ mod times;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ::backups::{Bucket, Found, Place, Problem, Store};
+use ::backups::{AddressingStyle, Bucket, Found, Place, Problem, Store};
 use api::{Entries, Value, answers};
 use bytes::Bytes;
 use futures_util::StreamExt;
+use futures_util::future::try_join;
 use futures_util::stream::BoxStream;
 use state::{
     Applied, BackupProgress, BackupSchedule, BackupTerms, Command, KeptBackups, MadeBackup, SetBackupSchedule, State,
@@ -157,6 +158,8 @@ pub struct ListBackupsOutput {
     pub backups: Vec<Found>,
     /// Unreadable files, which may be backups of this cluster.
     pub problems: Vec<Problem>,
+    /// The reason why old object versions in the bucket may hold further backups.
+    pub unlisted_versions: Option<&'static str>,
 }
 
 /// RewrapBackup's answer.
@@ -187,6 +190,7 @@ answers! {
         "Full": terms.0.full,
         "EverySeconds": terms.0.every_seconds,
         "KeepSeconds": terms.0.keep_seconds,
+        "VirtualHosted": terms.0.virtual_hosted,
     }
     BackupStatus: |status| {
         "Last": status.last.as_ref().map(Made),
@@ -206,6 +210,7 @@ answers! {
     }
     ListBackupsOutput: |listed| {
         "Backups": listed.backups.iter().map(Ok).chain(listed.problems.iter().map(Err)).map(Listed).collect::<Vec<_>>(),
+        "UnlistedVersions": listed.unlisted_versions,
     }
     Listed<'_>: |listed| {
         "Name": listed.0.map_or_else(|problem| &problem.file, |found| &found.file).display().to_string(),
@@ -268,10 +273,12 @@ impl Administration for ListBackups {
         let schedule = service.replica().local_state().state.backup_schedule().cloned();
         let schedule = schedule.ok_or_else(|| failed("There is no schedule of backups.".to_owned()))?;
         let place = place::of(&service.door, &schedule.terms).await.map_err(failed)?;
-        let listed = tokio::time::timeout(limits::REQUEST_DEADLINE, place.list_of(service.replica().cluster())).await;
-        let listing =
-            listed.map_err(|_| ErrorCode::ServiceUnavailable)?.map_err(|error| failed(error.with_causes()))?;
-        Ok(ListBackupsOutput { backups: listing.backups, problems: listing.problems })
+        let listed = try_join(place.list_of(service.replica().cluster()), place::unlisted_versions(&place));
+        let listed = tokio::time::timeout(limits::REQUEST_DEADLINE, Box::pin(listed)).await;
+        let slow = format!("Listing the backups in {} timed out.", schedule.terms.to);
+        let listed = listed.map_err(|_| ApiError::new(ErrorCode::ServiceUnavailable, slow))?;
+        let (listing, unlisted_versions) = listed.map_err(|error| failed(error.with_causes()))?;
+        Ok(ListBackupsOutput { backups: listing.backups, problems: listing.problems, unlisted_versions })
     }
 }
 
@@ -403,6 +410,7 @@ fn terms(input: BackupScheduleInput) -> Result<BackupTerms, ApiError> {
         to: input.place.unwrap_or_default().into(),
         endpoint: given(input.endpoint_url),
         region: given(input.region),
+        virtual_hosted: input.virtual_hosted.unwrap_or_default(),
         authorities: given(input.certificate_authorities),
         credentials: None,
         full: given(input.full),
@@ -432,6 +440,9 @@ fn terms(input: BackupScheduleInput) -> Result<BackupTerms, ApiError> {
 
 fn check_place(terms: &BackupTerms) -> Result<(), ApiError> {
     if !Place::is_bucket(&terms.to) {
+        if terms.virtual_hosted {
+            return Err(ApiError::validation("virtual_hosted: it applies only to s3://bucket/prefix"));
+        }
         let is_whole = terms.to.starts_with('/') && terms.endpoint.is_none() && terms.authorities.is_none();
         let why = "place: it is the whole path of a directory on the nodes, or s3://bucket/prefix";
         return if is_whole { Ok(()) } else { Err(ApiError::validation(why)) };
@@ -449,7 +460,13 @@ fn check_place(terms: &BackupTerms) -> Result<(), ApiError> {
 /// The server of a schedule's bucket.
 fn store(terms: &BackupTerms) -> Store {
     let text = |text: &Option<Arc<str>>| text.as_ref().map(|text| text.as_ref().to_owned());
-    Store { endpoint: text(&terms.endpoint), region: text(&terms.region), authorities: text(&terms.authorities) }
+    Store {
+        endpoint: text(&terms.endpoint),
+        region: text(&terms.region),
+        authorities: text(&terms.authorities),
+        addressing_style: if terms.virtual_hosted { AddressingStyle::Virtual } else { AddressingStyle::Path },
+        ..Store::default()
+    }
 }
 
 /// The time for which backups of a schedule are kept.

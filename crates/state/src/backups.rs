@@ -15,8 +15,8 @@ use crate::table::Stored;
 
 /// The level that came with schedules of backups.
 const SINCE: Level = Level(2);
-/// The first level whose nodes all parse extended cron expressions.
-const EXTENDED_CRON_SINCE: Level = Level(3);
+/// The first level whose nodes all understand extended cron expressions and virtual-hosted buckets.
+const EXTENDED_TERMS_SINCE: Level = Level(3);
 
 /// The schedule of backups.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,6 +38,8 @@ pub struct BackupTerms {
     pub endpoint: Option<Arc<str>>,
     /// The region of the store.
     pub region: Option<Arc<str>>,
+    /// True if the bucket name goes into the host name instead of the path. Needs level 3.
+    pub virtual_hosted: bool,
     /// Authorities that the store's certificate may be of, in PEM. Absent for those of the system.
     pub authorities: Option<Arc<str>>,
     /// The secret with the access key for the store.
@@ -55,7 +57,7 @@ pub struct BackupTerms {
 
 impl BackupTerms {
     const fn level(&self) -> Level {
-        if self.extended_cron { EXTENDED_CRON_SINCE } else { SINCE }
+        if self.extended_cron || self.virtual_hosted { EXTENDED_TERMS_SINCE } else { SINCE }
     }
 }
 

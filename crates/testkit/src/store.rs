@@ -10,7 +10,7 @@ use aws_credential_types::Credentials;
 use aws_sigv4::http_request::{PayloadChecksumKind, SignableBody, SignableRequest, SigningSettings, sign};
 use aws_sigv4::sign::v4;
 use bytes::Bytes;
-use http::{Request, StatusCode};
+use http::{Method, Request, StatusCode};
 use net::Trust;
 use serde_json::json;
 use tempfile::TempDir;
@@ -107,8 +107,37 @@ impl StoreServer {
         )
     }
 
+    /// Enables versioning for the bucket.
+    ///
+    /// # Errors
+    /// If the store refuses.
+    pub async fn enable_versioning(&self) -> Result<()> {
+        let body = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>";
+        let status = self.send(Method::PUT, "?versioning=", body).await?;
+        ensure!(status.is_success(), "the store responded with {status}");
+        Ok(())
+    }
+
+    /// Deletes an object without a version ID, which in a versioned bucket only adds a delete marker.
+    ///
+    /// # Errors
+    /// If the store refuses.
+    pub async fn delete(&self, key: &str) -> Result<()> {
+        let status = self.send(Method::DELETE, &format!("/{key}"), "").await?;
+        ensure!(status.is_success(), "the store responded with {status}");
+        Ok(())
+    }
+
     async fn make_bucket(&self) -> Result<()> {
-        let uri = format!("{}/{BUCKET}", self.endpoint());
+        let status = self.send(Method::PUT, "", "").await?;
+        // An attempt whose answer came too late may have made it.
+        ensure!(status.is_success() || status == StatusCode::CONFLICT, "the store answers with {status}");
+        Ok(())
+    }
+
+    /// Sends a signed request to the URL of the bucket followed by `suffix`.
+    async fn send(&self, method: Method, suffix: &str, body: &'static str) -> Result<StatusCode> {
+        let uri = format!("{}/{BUCKET}{suffix}", self.endpoint());
         let identity = Credentials::new(ACCESS_KEY_ID, SECRET_ACCESS_KEY, None, None, "test").into();
         let mut settings = SigningSettings::default();
         settings.payload_checksum_kind = PayloadChecksumKind::XAmzSha256;
@@ -119,15 +148,17 @@ impl StoreServer {
             .time(SystemTime::now())
             .settings(settings)
             .build()?;
-        let signable = SignableRequest::new("PUT", uri.as_str(), std::iter::empty(), SignableBody::Bytes(&[]))?;
+        let signable = SignableRequest::new(
+            method.as_str(),
+            uri.as_str(),
+            std::iter::empty(),
+            SignableBody::Bytes(body.as_bytes()),
+        )?;
         let (instructions, _) = sign(signable, &params.into())?.into_parts();
-        let mut request = Request::put(&uri).body(Bytes::new())?;
+        let mut request = Request::builder().method(method).uri(&uri).body(Bytes::from(body))?;
         instructions.apply_to_request_http1x(&mut request);
         let answer = net::ask(request, Trust::Authorities(&self.ca), |_, _| true);
-        let status = tokio::time::timeout(ANSWER_TIMEOUT, answer).await??.status();
-        // An attempt whose answer came too late may have made it.
-        ensure!(status.is_success() || status == StatusCode::CONFLICT, "the store answers with {status}");
-        Ok(())
+        Ok(tokio::time::timeout(ANSWER_TIMEOUT, answer).await??.status())
     }
 
     fn log(&self) -> String {

@@ -23,14 +23,14 @@ pub(super) struct Element {
 impl Element {
     /// The text of an element in this one.
     pub(super) fn member(&self, name: &str) -> Option<&str> {
-        self.within.iter().find(|element| element.name == name).map(|element| &*element.text)
+        text(&self.within, name)
     }
 }
 
 /// The elements below the outermost one, or that one itself if it is an error; `None` for a text that is no document.
 pub(super) fn elements(document: &str) -> Option<Vec<Element>> {
     let (mut open, mut count) = (vec![Element::default()], 0);
-    for token in Tokenizer::from(document) {
+    for token in Tokenizer::from(document.trim_start()) {
         match token.ok()? {
             // Deeper ones would take the whole stack when they are dropped.
             Token::ElementStart { .. } if open.len() > DEPTH || count == MAX_ELEMENTS => return None,
@@ -51,13 +51,32 @@ pub(super) fn elements(document: &str) -> Option<Vec<Element>> {
     Some(if outermost.name == "Error" { vec![outermost] } else { outermost.within })
 }
 
+/// Returns the name of the outermost element, without parsing the rest of the document.
+pub(super) fn root(document: &str) -> Option<&str> {
+    Tokenizer::from(document.trim_start()).map_while(Result::ok).find_map(|token| match token {
+        Token::ElementStart { local, .. } => Some(local.as_str()),
+        _ => None,
+    })
+}
+
+/// Returns the text of the first of `elements` that has this name.
+pub(super) fn text<'a>(elements: &'a [Element], name: &str) -> Option<&'a str> {
+    elements.iter().find(|element| element.name == name).map(|element| &*element.text)
+}
+
+/// Returns the region that an error response names as the bucket's.
+pub(super) fn region(response: &[u8]) -> Option<String> {
+    Some(elements(str::from_utf8(response).ok()?)?.pop()?.member("Region")?.to_owned())
+}
+
 /// The refusal in an answer.
 pub(super) fn refusal(status: StatusCode, answer: &[u8]) -> PlaceError {
     let error = str::from_utf8(answer).ok().and_then(elements).and_then(|mut all| all.pop());
     let member = |name| error.as_ref().and_then(|error| error.member(name)).filter(|told| !told.is_empty());
     let told = ["Code", "Message"].into_iter().filter_map(member).map(|told| format!(": {told}")).collect::<String>();
     let why = told.chars().filter(|character| !character.is_control()).take(TOLD_CHARS).collect();
-    PlaceError::Refused { status, why }
+    let code = member("Code").unwrap_or_default().chars().take(TOLD_CHARS).collect();
+    PlaceError::Refused { status, code, why }
 }
 
 fn unescaped(text: &str) -> String {

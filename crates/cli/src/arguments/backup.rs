@@ -84,6 +84,9 @@ pub(crate) enum ScheduleCommand {
         /// Authorities that the store's certificate is of, PEM [default: those that the nodes' systems trust].
         #[arg(long, value_name = "FILE")]
         s3_ca: Option<PathBuf>,
+        /// Put the bucket name into the path of URLs (the default) or into the host name.
+        #[arg(long, value_name = "STYLE", value_parser = ["path", "virtual"])]
+        s3_addressing_style: Option<String>,
         #[command(flatten)]
         connection: Connection,
     },

@@ -4,7 +4,7 @@ use std::io::{self, Write};
 
 use anyhow::Context;
 use backups::BackupName;
-use client::backups::{DescribeBackupsRequest, ListBackupsRequest, ListedBackup};
+use client::backups::{DescribeBackupsRequest, ListBackupsRequest, ListBackupsResponse, ListedBackup};
 use client::{Client, Error, KeyRemains, NodeRemains, ShredStatus};
 use jiff::Timestamp;
 use serde_json::{Value, json};
@@ -17,7 +17,13 @@ const NO_BACKUPS: &str = "not configured";
 pub(super) async fn print(client: &Client, status: &ShredStatus, output: Output) -> anyhow::Result<()> {
     let backups = match scheduled_backups(client).await {
         Ok(None) => NO_BACKUPS.to_owned(),
-        Ok(Some(backups)) => describe(&backups, status.destroyed_index),
+        Ok(Some(ListBackupsResponse { backups, unlisted_versions })) => {
+            let listed = describe(&backups, status.destroyed_index);
+            match unlisted_versions {
+                Some(reason) => format!("unknown for old object versions, because {reason}; of the rest: {listed}"),
+                None => listed,
+            }
+        }
         Err(error) => format!("unknown: {error}"),
     };
     let dates = [status.destroyed_ms, status.deletion_ms].map(|ms| ms.map(date).transpose());
@@ -49,11 +55,11 @@ pub(super) async fn print(client: &Client, status: &ShredStatus, output: Output)
 }
 
 /// Lists the schedule's destination. Returns `None` without a schedule.
-async fn scheduled_backups(client: &Client) -> Result<Option<Vec<ListedBackup>>, Error> {
+async fn scheduled_backups(client: &Client) -> Result<Option<ListBackupsResponse>, Error> {
     if client.backups().describe_backups(DescribeBackupsRequest {}).await?.schedule.is_none() {
         return Ok(None);
     }
-    Ok(Some(client.backups().list_backups(ListBackupsRequest {}).await?.backups))
+    Ok(Some(client.backups().list_backups(ListBackupsRequest {}).await?))
 }
 
 /// Counts the backups that may hold the key: those from before its destruction, and all unreadable files.

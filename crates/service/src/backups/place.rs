@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use ::backups::{Bucket, Credentials, Place};
+use ::backups::{Bucket, Credentials, Place, PlaceError, Store};
 use consensus::Replica;
 use serde::Deserialize;
 use state::BackupTerms;
@@ -42,8 +42,18 @@ pub(super) async fn of(door: &Door<Replica>, terms: &BackupTerms) -> Result<Plac
     let reach = door.backup_reach.get().cloned().ok_or("the node is starting")?;
     let nodes = reach.nodes().await;
     let may_reach = Arc::new(move |host: &str, address| reach.allows(host, address, &nodes, true));
-    let bucket = Bucket::new(&terms.to, &store(terms), credentials, may_reach);
+    // A proxy belongs to the network of each node, so it is not part of the replicated schedule.
+    let store = Store { proxies: net::Proxies::from_env(), ..store(terms) };
+    let bucket = Bucket::new(&terms.to, &store, credentials, may_reach);
     bucket.map(|bucket| Place::Bucket(Arc::new(bucket))).map_err(|error| error.with_causes())
+}
+
+/// Returns the reason why a listing of the place may miss backups that survive as old object versions.
+pub(super) async fn unlisted_versions(place: &Place) -> Result<Option<&'static str>, PlaceError> {
+    match place {
+        Place::Bucket(bucket) => bucket.unlisted_versions().await,
+        Place::Directory(_) => Ok(None),
+    }
 }
 
 /// Reads the credentials in the name of the cluster. Their owner had the schedule's author use them.

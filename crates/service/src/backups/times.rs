@@ -129,6 +129,7 @@ pub(super) mod tests {
             to: "/backup".into(),
             endpoint: None,
             region: None,
+            virtual_hosted: false,
             authorities: None,
             credentials: None,
             full: full.map(Into::into),

@@ -19,6 +19,7 @@ fn terms(to: &str) -> BackupTerms {
         to: to.into(),
         endpoint: None,
         region: None,
+        virtual_hosted: false,
         authorities: None,
         credentials: None,
         full: None,
@@ -36,6 +37,18 @@ fn note(node: &mut Node, since: u64) -> Outcome {
     let made = MadeBackup { name: "a".into(), index: node.index, at: node.now, secrets: 0, bytes: 1 };
     let progress = BackupProgress { last: Some(made), ..BackupProgress::default() };
     node.run(Command::NoteBackup(NoteBackup { since, progress }))
+}
+
+#[test]
+fn virtual_hosted_bucket_needs_level_3() {
+    let terms = || Some(BackupTerms { virtual_hosted: true, ..terms("s3://backup") });
+    let mut node = node();
+    let refused = node.run(Command::SetBackupSchedule(SetBackupSchedule { terms: terms() })).unwrap_err();
+    assert!(matches!(refused, Refusal::Api(error) if error.message.contains("needs level 3")));
+
+    node.run(Command::SetLevel(SetLevel { from: Level(2), to: Level(3), held: false })).unwrap();
+    set(&mut node, terms());
+    node.run(Command::SetLevel(SetLevel { from: Level(3), to: Level(2), held: true })).unwrap_err();
 }
 
 #[test]

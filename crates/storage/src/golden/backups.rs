@@ -17,6 +17,7 @@ fn the_schedule_of_backups_is_the_recorded_one() {
         to: "s3://backup/prod".into(),
         endpoint: Some("https://s3.example.com".into()),
         region: Some("eu-central-1".into()),
+        virtual_hosted: false,
         authorities: Some("authorities in PEM".into()),
         credentials: Some(arn()),
         full: Some("cron(0 2 * * ? *)".into()),

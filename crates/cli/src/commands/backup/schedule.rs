@@ -32,12 +32,14 @@ pub(super) async fn run(command: ScheduleCommand, output: Output) -> anyhow::Res
             endpoint_url,
             s3_region,
             s3_ca,
+            s3_addressing_style,
             connection,
         } => {
             let schedule = BackupSchedule {
                 place: to,
                 endpoint_url,
                 region: s3_region,
+                virtual_hosted: s3_addressing_style.as_deref() == Some("virtual"),
                 certificate_authorities: s3_ca.as_deref().map(files::read_text).transpose()?,
                 credentials_secret,
                 full,
@@ -106,6 +108,7 @@ fn json_of(told: &DescribeBackupsResponse) -> Value {
             "to": schedule.place,
             "endpoint_url": schedule.endpoint_url,
             "region": schedule.region,
+            "addressing_style": if schedule.virtual_hosted { "virtual" } else { "path" },
             "credentials_secret": schedule.credentials_secret,
             "full": schedule.full,
             "every_seconds": schedule.every_seconds,

@@ -22,6 +22,7 @@ fn terms() -> impl Strategy<Value = BackupTerms> {
         |((to, endpoint, region, authorities, full), credentials, (every_seconds, keep_seconds, extended_cron))| {
             BackupTerms {
                 to,
+                virtual_hosted: endpoint.is_some() && region.is_some(),
                 endpoint,
                 region,
                 authorities,

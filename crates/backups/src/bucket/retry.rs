@@ -1,0 +1,79 @@
+//! Retries of transient failures, with the classification and the jittered backoff of the AWS SDKs.
+
+use std::io::ErrorKind;
+use std::time::Duration;
+
+use http::StatusCode;
+use net::FetchError;
+
+use crate::error::PlaceError;
+
+/// Attempts at one request.
+pub(super) const ATTEMPTS: u32 = 5;
+/// Longest pause before the second attempt. It doubles with each attempt.
+const FIRST_PAUSE: Duration = Duration::from_millis(if cfg!(test) { 1 } else { 500 });
+/// S3 error codes that are transient whatever their status.
+const TRANSIENT_CODES: [&str; 14] = [
+    "BadDigest",
+    "BandwidthLimitExceeded",
+    "IncompleteBody",
+    "InternalError",
+    "OperationAborted",
+    "PriorRequestNotComplete",
+    "RequestLimitExceeded",
+    "RequestThrottled",
+    "RequestTimeout",
+    "RequestTimeoutException",
+    "SlowDown",
+    "Throttling",
+    "ThrottlingException",
+    "TooManyRequestsException",
+];
+
+/// Counts the failed attempts at one request.
+#[derive(Default)]
+pub(super) struct Retry {
+    failures: u32,
+}
+
+impl Retry {
+    /// Waits for the next attempt, or returns `error` if it is permanent or the attempts are used up.
+    pub(super) async fn after(&mut self, error: PlaceError) -> Result<(), PlaceError> {
+        if !is_transient(&error) || !self.pause().await {
+            return Err(error);
+        }
+        tracing::debug!(error = error.with_causes(), "retrying a request to the store");
+        Ok(())
+    }
+
+    /// Waits for the next attempt. Returns false at once if there is none left.
+    pub(super) async fn pause(&mut self) -> bool {
+        self.failures += 1;
+        if self.failures >= ATTEMPTS {
+            return false;
+        }
+        let half = FIRST_PAUSE * (1 << (self.failures - 1)) / 2;
+        let [jitter] = key_service::random::<1>();
+        tokio::time::sleep(half + half * u32::from(jitter) / u32::from(u8::MAX)).await;
+        true
+    }
+}
+
+/// Returns whether a later attempt may succeed. Such a request may also have taken effect.
+pub(super) fn is_transient(error: &PlaceError) -> bool {
+    match error {
+        PlaceError::Silent(_) | PlaceError::Unreachable { source: FetchError::Http(_), .. } => true,
+        // These kinds are a rejected certificate, an invalid proxy setting and a proxy's refusal.
+        PlaceError::Unreachable { source: FetchError::Connection(error), .. } => {
+            !matches!(error.kind(), ErrorKind::InvalidData | ErrorKind::InvalidInput | ErrorKind::PermissionDenied)
+        }
+        PlaceError::Refused { status, code, .. } => {
+            // A store that has already sent status 200 reports a server error in the body.
+            status.is_success()
+                || (status.is_server_error() && *status != StatusCode::NOT_IMPLEMENTED)
+                || matches!(*status, StatusCode::TOO_MANY_REQUESTS | StatusCode::REQUEST_TIMEOUT)
+                || TRANSIENT_CODES.contains(&code.as_str())
+        }
+        _ => false,
+    }
+}
