@@ -120,7 +120,7 @@ pub(crate) struct Details {
     pub(crate) cluster: Option<String>,
     /// The access key of a caller without a certificate.
     pub(crate) access_key: Option<AccessKey>,
-    /// Warning about an environment variable that names another cluster and is ignored.
+    /// Warning about a setting that may name another cluster and is ignored.
     pub(crate) unheeded: Option<String>,
     /// The reason why parts are missing, if there is a better one than that they were not given.
     pub(crate) problem: Option<String>,
@@ -164,7 +164,10 @@ impl Connection {
             (_, Some(name)) => Self::remembered(&name, options, environment),
             (None, None) => match remembered::names(environment).as_slice() {
                 [] => given,
-                [only] => Self::remembered(only, options, environment),
+                [only] => {
+                    let warning = given.details.problem.map(|problem| format!("using the cluster {only}: {problem}"));
+                    Self::remembered(only, options, environment).with(|details| details.unheeded = warning)
+                }
                 several => {
                     let several = several.join(", ");
                     let problem = format!("which cluster? Choose one of {several} by --cluster or {CLUSTER}");
@@ -209,9 +212,15 @@ impl Connection {
         if self.cert.is_some() || self.key.is_some() {
             return self;
         }
-        let settings = match aws::Settings::read(environment) {
+        let needs_key = |endpoint: Option<&str>| self.endpoints.is_some() || endpoint.is_some();
+        let settings = match aws::Settings::resolve(environment, needs_key) {
             Ok(settings) => settings,
-            Err(problem) => return self.with(|details| details.problem = Some(problem)),
+            Err(problem) => {
+                // Without the endpoint, the command would go to a remembered cluster instead of failing.
+                let endpoints = self.endpoints.or_else(|| aws::endpoint_of_environment(environment));
+                let ca = self.ca.or_else(|| environment.path(aws::CA_BUNDLE));
+                return Self { endpoints, ca, ..self }.with(|details| details.problem = Some(problem));
+            }
         };
         let endpoints = self.endpoints.or(settings.endpoint);
         // A profile that is for AWS alone is no reason why there is no cluster.
@@ -273,7 +282,7 @@ impl Connection {
     /// # Errors
     /// [`Usage`] with the parts that are missing.
     pub(crate) fn place(&self) -> Result<(&str, &Path), Usage> {
-        if let (None, Some(problem)) = (&self.endpoints, &self.details.problem) {
+        if let Some(problem) = self.details.problem.as_ref().filter(|_| self.endpoints.is_none() || self.ca.is_none()) {
             return Err(Usage(problem.clone()));
         }
         match (&self.endpoints, &self.ca) {

@@ -3,7 +3,6 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use anyhow::Context;
 use backups::{Bucket, Credentials, Place, Store};
 use clap::Args;
 
@@ -40,14 +39,20 @@ pub fn place(address: &str, options: &StoreArgs) -> anyhow::Result<Place> {
     if !Place::is_bucket(address) {
         return Ok(Place::Directory(Path::new(address).to_owned()));
     }
-    let OfStore { access_key, endpoint, region, ca } =
+    let OfStore { access_key, endpoint, region, ca, addressing_style } =
         OfStore::read(options.s3_profile.as_deref(), Environment::of_process()).map_err(Usage)?;
     let authorities = ca.as_deref().map(crate::files::read_text).transpose()?;
     let credentials = access_key.and_then(|key| {
         Some(Credentials { access_key_id: key.id, secret_access_key: key.secret?, session_token: key.session_token })
     });
-    let store = Store { endpoint, region, authorities };
+    if credentials.is_none() {
+        crate::output::warn(
+            "no access key for the store was found, so requests are unsigned: pass --s3-profile, or set \
+             AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
+        );
+    }
+    let store = Store { endpoint, region, authorities, addressing_style, proxies: net::Proxies::from_env() };
     // The caller has named the store.
     let bucket = Bucket::new(address, &store, credentials, Arc::new(|_: &str, _| true));
-    Ok(Place::Bucket(Arc::new(bucket.context("--s3-profile or AWS_ENDPOINT_URL_S3 name the store")?)))
+    Ok(Place::Bucket(Arc::new(bucket.map_err(|error| Usage(error.to_string()))?)))
 }
