@@ -16,6 +16,7 @@ const PAGES: &[&str] = &[
     "deploy/clients.md",
     "deploy/console.md",
     "deploy/databases.md",
+    "deploy/object-storage.md",
     "deploy/observability/README.md",
     "deploy/privileges.md",
     "deploy/topic-policies.md",
