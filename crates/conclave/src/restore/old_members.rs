@@ -47,7 +47,7 @@ pub(super) async fn must_be_gone(
 }
 
 /// Returns whether a node serves requests; `None` without an answer.
-async fn serves(address: &str, trusted: &str) -> Option<bool> {
+pub(super) async fn serves(address: &str, trusted: &str) -> Option<bool> {
     let request = Request::get(format!("https://{address}/readyz")).body(Bytes::new()).ok()?;
     let answer = tokio::time::timeout(ANSWER_TIME, ask(request, Trust::Authorities(trusted), |_, _| true)).await;
     Some(answer.ok()?.ok()?.status().is_success())

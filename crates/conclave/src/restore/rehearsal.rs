@@ -22,6 +22,7 @@ use types::StagingLabel;
 
 use super::clients::Clients;
 use super::first_node::{Beginning, Made};
+use super::old_members::serves;
 use super::opened::States;
 
 /// This program, also after its file has been replaced by a newer one.
@@ -108,6 +109,10 @@ async fn read_one(
     own: &RestoreArgs,
     node: &mut Child,
 ) -> anyhow::Result<Option<String>> {
+    let address = format!("{}:{}", Ipv4Addr::LOCALHOST, own.client_port);
+    let trusted = authority.to_pem().0.to_owned() + &trusted_authorities(state, AuthorityRole::Server);
+    // The node must start even if there is nothing to read.
+    wait_until_ready(&address, &trusted, node).await?;
     let Some(secret) = readable(state) else { return Ok(None) };
     let mut root = state.root_bindings(secret.namespace.account).filter(|binding| binding.pinned_ca.is_none());
     let uri = root.find_map(|binding| match &binding.name {
@@ -117,8 +122,8 @@ async fn read_one(
     let Some(uri) = uri else { return Ok(None) };
     let issued = authority.issue_client(&uri, "conclave root", SystemTime::now())?;
     let client = Client::builder()
-        .endpoints([format!("{}:{}", Ipv4Addr::LOCALHOST, own.client_port)])
-        .ca_pem(authority.to_pem().0.to_owned() + &trusted_authorities(state, AuthorityRole::Server))
+        .endpoints([address])
+        .ca_pem(trusted)
         .identity_pem(&issued.certificate, issued.key.expose_secret())
         .region(secret.namespace.region.as_str())
         .connect()?;
@@ -133,6 +138,16 @@ async fn read_one(
         anyhow::ensure!(ended.is_none(), "the node has ended");
         tokio::time::sleep(ASK_PAUSE).await;
     }
+}
+
+async fn wait_until_ready(address: &str, trusted: &str, node: &mut Child) -> anyhow::Result<()> {
+    let begun = Instant::now();
+    while serves(address, trusted).await != Some(true) {
+        anyhow::ensure!(node.try_wait()?.is_none(), "the node has exited");
+        anyhow::ensure!(begun.elapsed() <= START_TIME, "the node did not become ready");
+        tokio::time::sleep(ASK_PAUSE).await;
+    }
+    Ok(())
 }
 
 /// A secret of the first account with a current value under a key that is enabled.
