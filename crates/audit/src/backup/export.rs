@@ -154,6 +154,9 @@ impl Export {
     fn add_retained(&mut self, store: &Store) -> io::Result<()> {
         let retained = store.retained();
         let Some(file) = retained.files().find(|file| file.number > self.retained_file) else {
+            // The skipped records may be those of a file that could not be opened.
+            let unreadable = store.archive.unreadable().iter().chain(&retained.damaged);
+            self.faults.extend(unreadable.map(|name| format!("the file {name} cannot be read")));
             self.series.skipped.clear();
             return Ok(());
         };

@@ -24,6 +24,8 @@ pub(crate) const FOLDER: &str = "audit";
 const COPY_EVERY: Duration = Duration::from_millis(400);
 /// Pause between two reports to the cluster.
 const ANCHOR_EVERY: Duration = Duration::from_secs(1);
+/// Consecutive failures to anchor or to copy after which a warning is logged. A few are normal during an election.
+const WARN_AFTER_FAILURES: u64 = 60;
 /// Answers that are taken from one peer before the next one has its turn.
 const ANSWERS_AT_ONCE: usize = 64;
 
@@ -123,7 +125,7 @@ impl TrailSource for OfPeers {
 
 /// Reports the end of this node's chain to the cluster every second, if there is news.
 pub(super) async fn keep_anchors(replica: Replica, trail: Arc<NodeTrail>) {
-    let mut anchored = None;
+    let (mut anchored, mut failures) = (None, 0);
     loop {
         tokio::time::sleep(ANCHOR_EVERY).await;
         let published = replica.local_state();
@@ -137,8 +139,13 @@ pub(super) async fn keep_anchors(replica: Replica, trail: Arc<NodeTrail>) {
         let id = ProposalId::new(decided_at, key_service::random());
         let proposal = Proposal { id, principal: Principal::System, decided_at, command };
         match replica.propose(proposal, Instant::now() + limits::REQUEST_DEADLINE).await {
-            Ok(_) => anchored = Some(head),
-            Err(error) => tracing::debug!(%error, "the end of the audit trail is not anchored now"),
+            Ok(_) => (anchored, failures) = (Some(head), 0),
+            Err(error) => {
+                failures += 1;
+                if failures == WARN_AFTER_FAILURES {
+                    tracing::warn!(%error, "new audit records cannot be anchored, so changes to them would go unnoticed");
+                }
+            }
         }
     }
 }
@@ -149,7 +156,7 @@ pub(super) async fn keep_copies(replica: Replica, trail: Arc<NodeTrail>) {
     let mut changed = BTreeSet::new();
     // Members that gave their own records the last time. A third node would have to unpack them and pack them again.
     let mut answering = BTreeSet::new();
-    let mut has_merged = false;
+    let (mut has_merged, mut failures) = (false, BTreeMap::new());
     loop {
         tokio::time::sleep(COPY_EVERY).await;
         let members: BTreeSet<NodeId> = replica.members().into_keys().collect();
@@ -161,10 +168,15 @@ pub(super) async fn keep_copies(replica: Replica, trail: Arc<NodeTrail>) {
             match copy_from(&replica, &trail, peer, &answering, &mut changed).await {
                 Ok(has_more) => {
                     answering.insert(peer);
+                    failures.remove(&peer);
                     (reached, is_behind) = (true, is_behind || has_more);
                 }
                 Err(error) => {
-                    tracing::debug!(%peer, error = format!("{error:#}"), "the audit trail of a peer is not copied now");
+                    let count = failures.entry(peer).or_insert(0);
+                    *count += 1;
+                    if *count == WARN_AFTER_FAILURES {
+                        tracing::warn!(%peer, error = format!("{error:#}"), "the audit records of a peer cannot be copied");
+                    }
                 }
             }
         }

@@ -3,7 +3,7 @@
 //! The leader has the records of all nodes. It continues the series of the newest manifest, and starts a new series if
 //! that manifest cannot be decrypted or one of its segments is gone.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use ::backups::{Place, PlaceError};
 use audit::Trail;
@@ -32,6 +32,8 @@ pub(super) struct Request<'a> {
 pub(super) struct AuditCopier {
     /// The series, with the manifest that was the newest in the destination when it was last changed.
     current: Option<(Option<ManifestName>, Series)>,
+    /// Parts of the trail that were skipped. A later copy does not come across them again.
+    faults: BTreeSet<String>,
 }
 
 impl AuditCopier {
@@ -51,6 +53,7 @@ impl AuditCopier {
 
         let (export, stored) = store_segments(place, export).await?;
         let (series, faults) = export.finish();
+        self.faults.extend(faults);
         let (base, series) = self.current.insert((newest, series));
         stored?;
         if let Some(now) = agreed_time {
@@ -61,13 +64,13 @@ impl AuditCopier {
             place.put_audit_file(&manifest.name, manifest.bytes).await.map_err(|error| error.with_causes())?;
         }
         *base = Some(name);
-        delete(place, obsolete(&files, series, name, oldest_backup)).await?;
-        match faults.len() {
-            0 => Ok(()),
-            count => {
-                Err(format!("{}. Run `conclave audit verify`", faults[..count.min(MAX_REPORTED_FAULTS)].join("; ")))
-            }
-        }
+        delete(place, obsolete(&files, series, name, oldest_backup)).await
+    }
+
+    /// Describes the damaged records that copies have skipped since the last call, if there are any.
+    pub(super) fn take_faults(&mut self) -> Option<String> {
+        let faults: Vec<String> = std::mem::take(&mut self.faults).into_iter().take(MAX_REPORTED_FAULTS).collect();
+        (!faults.is_empty()).then(|| faults.join("; "))
     }
 
     async fn resume(
@@ -139,6 +142,7 @@ async fn delete(place: &Place, names: Vec<String>) -> Result<(), String> {
 #[cfg(test)]
 mod tests {
     use std::fs;
+    use std::path::Path;
     use std::sync::Arc;
 
     use audit::backup::Inventory;
@@ -163,6 +167,10 @@ mod tests {
 
     impl Leader {
         fn new() -> Self {
+            Self::new_in(|_| {})
+        }
+
+        fn new_in(prepare: fn(&Path)) -> Self {
             let (dir, barrier) = (tempfile::tempdir().unwrap(), Arc::new(Barrier::ephemeral(ClusterId([7; 16]))));
             let options = TrailOptions {
                 segment_bytes: 1 << 20,
@@ -172,6 +180,7 @@ mod tests {
                 region: String::new(),
                 now: || NOW,
             };
+            prepare(&dir.path().join("node"));
             let trail = NodeTrail::open(dir.path().join("node"), NodeId(1), barrier.clone(), options).unwrap();
             let place = Place::Directory(dir.path().to_owned());
             Self { trail, barrier, place, dir, copier: AuditCopier::default(), index: 0 }
@@ -246,6 +255,19 @@ mod tests {
         assert_eq!(leader.records().await, BATCH);
         leader.copy(0, NOW.plus_days(91)).await.unwrap();
         assert!(leader.segments().await.is_empty());
+    }
+
+    #[tokio::test]
+    async fn damaged_archive_file_is_reported_after_a_later_copy_too() {
+        let mut leader = Leader::new_in(|node| {
+            fs::create_dir_all(node.join("archive")).unwrap();
+            fs::write(node.join("archive/0000000001.trail"), "damaged").unwrap();
+        });
+        for _ in 0..2 {
+            leader.copy(1, NOW).await.unwrap();
+        }
+        assert!(leader.copier.take_faults().unwrap().contains("0000000001.trail"));
+        assert_eq!((leader.records().await, leader.copier.take_faults()), (2, None));
     }
 
     #[tokio::test]

@@ -137,7 +137,12 @@ async fn make(
     let kept = kept(&before.kept, left.as_deref(), name.index, &header.keyring);
     let (term, oldest) = (header.keyring.terms().max(), left.and_then(|left| left.into_iter().min()));
     let copied = Box::pin(copy_audit(door, &place, copier, term.unwrap_or(u32::MAX), oldest)).await;
-    Ok(BackupProgress { last: Some(made), failure: audit_failure(copied, now).or(retention_failure), verified, kept })
+    Ok(BackupProgress {
+        last: Some(made),
+        failure: audit_failure(copied, copier, now).or(retention_failure),
+        verified,
+        kept,
+    })
 }
 
 fn failure(reason: &str, at: Timestamp) -> BackupFailure {
@@ -163,10 +168,14 @@ async fn copy_audit(
     copier.copy(Request { place, trail, barrier: &barrier, position, agreed_time, oldest_backup }).await
 }
 
-fn audit_failure(copied: Result<(), String>, now: Timestamp) -> Option<BackupFailure> {
-    let reason = copied.err()?;
+fn audit_failure(copied: Result<(), String>, copier: &mut AuditCopier, now: Timestamp) -> Option<BackupFailure> {
+    let reason = match copied {
+        Err(reason) => format!("{AUDIT_FAILURE}{reason}"),
+        // A retry cannot repair these.
+        Ok(()) => format!("the backup lacks audit records; run `conclave audit verify`: {}", copier.take_faults()?),
+    };
     tracing::warn!(reason, "the audit trail is not backed up completely");
-    Some(failure(&format!("{AUDIT_FAILURE}{reason}"), now))
+    Some(failure(&reason, now))
 }
 
 fn is_audit_retry_due(progress: &BackupProgress, now: Timestamp) -> bool {
@@ -186,7 +195,7 @@ async fn retry_audit(
         Ok(place) => Box::pin(copy_audit(door, &place, copier, u32::MAX, None)).await,
         Err(reason) => Err(reason),
     };
-    let progress = BackupProgress { failure: audit_failure(copied, now), ..before };
+    let progress = BackupProgress { failure: audit_failure(copied, copier, now), ..before };
     note(door, NoteBackup { since: schedule.since, progress }).await;
 }
 
