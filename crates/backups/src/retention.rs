@@ -14,6 +14,9 @@ use crate::place::Place;
 pub const SPARED: usize = 3;
 /// Age above which one backup of each day is enough.
 const EACH_FOR: Duration = Duration::from_hours(24);
+/// Refused deletions after which a run assumes that all newer backups are locked too. A bucket with a long lock period
+/// holds many thousands of them.
+pub(crate) const MAX_REFUSALS: usize = 50;
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
 impl Place {
@@ -33,23 +36,39 @@ impl Place {
         now: Timestamp,
     ) -> Result<Listing, PlaceError> {
         let mut listing = self.list_of(cluster).await?;
-        for name in outdated(&listing.backups, keep, verified, now) {
-            // The newest go first, so an increment that is still listed stays, and needs its full backup.
-            if has_increment(&listing, &name) {
+        // Oldest first, because their locks expire first. An increment that stays needs its full backup.
+        let (increments, full): (Vec<_>, Vec<_>) =
+            outdated(&listing.backups, keep, verified, now).into_iter().rev().partition(|name| name.since.is_some());
+        for names in [increments, full] {
+            if let Err(problem) = self.delete_unless_locked(names, &mut listing).await {
+                listing.problems.push(problem);
+                break;
+            }
+        }
+        Ok(listing)
+    }
+
+    /// Deletes backups in order, and removes them from `listing`.
+    async fn delete_unless_locked(&self, names: Vec<BackupName>, listing: &mut Listing) -> Result<(), Problem> {
+        let mut refusals = Vec::new();
+        for name in names {
+            if refusals.len() == MAX_REFUSALS {
+                break;
+            }
+            if has_increment(listing, &name) {
                 continue;
             }
             match self.delete(&name).await {
                 Ok(()) => listing.backups.retain(|found| !(found.name == name && found.has_generated_name())),
-                Err(error) if error.is_locked() => {
-                    tracing::warn!(%name, "an old backup stays: the store keeps it from being deleted");
-                }
-                Err(error) => {
-                    listing.problems.push(Problem { file: name.to_string().into(), error: error.with_causes() });
-                    break;
-                }
+                Err(error) if error.is_locked() => refusals.push((name, error.with_causes())),
+                Err(error) => return Err(Problem { file: name.to_string().into(), error: error.with_causes() }),
             }
         }
-        Ok(listing)
+        if let Some((oldest, error)) = refusals.first() {
+            let refused = refusals.len();
+            tracing::warn!(%oldest, error, refused, "outdated backups stay: they are locked, or deletion is denied");
+        }
+        Ok(())
     }
 }
 

@@ -13,6 +13,7 @@ use super::listing::MAX_LISTING_PAGES;
 use super::retry::ATTEMPTS;
 use super::*;
 use crate::place::blocking;
+use crate::retention::MAX_REFUSALS;
 use crate::{Place, Stored};
 
 const CLUSTER: ClusterId = ClusterId([0x7f; 16]);
@@ -218,6 +219,19 @@ async fn retention_does_not_hide_locked_backups() {
         apply_retention(&fake).await;
         assert_eq!(fake.state().versions, before);
     }
+}
+
+#[tokio::test]
+async fn retention_tries_only_the_oldest_of_many_locked_backups() {
+    let fake = healthy().await;
+    fake.state().is_versioned = true;
+    fake.state().is_locked = true;
+    for index in 1..MAX_REFUSALS as u64 + 10 {
+        put(&fake.store(), index).await.unwrap();
+    }
+    apply_retention(&fake).await;
+    let deletions = fake.requests("DeleteObject");
+    assert_eq!((deletions.len(), &*deletions[0].key), (MAX_REFUSALS, "prod/conclave-7f7f7f7f-e1-i1.backup"));
 }
 
 #[tokio::test]
