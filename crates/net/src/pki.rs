@@ -548,7 +548,7 @@ mod tests {
         let both = format!("{leaf}{}", ca.to_pem().0);
         let begin = now() - CLOCK_SLACK;
         assert_eq!(validities(&both).unwrap(), [begin..=now() + LEAF_VALIDITY, begin..=now() + AUTHORITY_VALIDITY]);
-        assert!(matches!(validities(""), Err(PkiError::Certificate)));
+        assert!(matches!(validities(""), Err(PkiError::CertificatePem(_))));
     }
 
     #[test]
@@ -668,7 +668,7 @@ mod tests {
         let windows = format!("a comment\r\n{}{other}", one.replace('\n', "\r\n"));
         assert_eq!(certificates(&windows).unwrap(), [one, other]);
         for bad in ["", "-----BEGIN CERTIFICATE-----", &one[..one.len() / 2], &one.replace("MII", "AAA")] {
-            assert!(matches!(certificates(bad), Err(PkiError::Certificate)), "{bad}");
+            assert!(matches!(certificates(bad), Err(PkiError::Certificate | PkiError::CertificatePem(_))), "{bad}");
         }
     }
 

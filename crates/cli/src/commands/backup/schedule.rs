@@ -40,7 +40,7 @@ pub(super) async fn run(command: ScheduleCommand, output: Output) -> anyhow::Res
                 endpoint_url,
                 region: s3_region,
                 virtual_hosted: s3_addressing_style.as_deref() == Some("virtual"),
-                certificate_authorities: s3_ca.as_deref().map(files::read_text).transpose()?,
+                certificate_authorities: s3_ca.as_deref().map(files::read_certificates).transpose()?,
                 credentials_secret,
                 full,
                 every_seconds: every.map(|every| every.as_secs()),
