@@ -149,7 +149,7 @@ fn certificate(node: NodeId, kind: &'static str, note: &CertificateNote) -> Node
 fn status(view: &View<'_>, role: AuthorityRole) -> Option<AuthorityStatus> {
     let state = view.state();
     let authority = state.authority(role)?;
-    let waits_for: BTreeSet<NodeId> = state.lacks_certificate_of(role).chain(unreported(view)).collect();
+    let waits_for: BTreeSet<NodeId> = state.lacks_certificate_of(role).chain(unreported(view, role)).collect();
     Some(AuthorityStatus {
         role: role.name(),
         number: authority.number,
@@ -161,15 +161,25 @@ fn status(view: &View<'_>, role: AuthorityRole) -> Option<AuthorityStatus> {
 
 /// The members that have not reported their certificates. The state alone cannot list them, because it learns of a
 /// member only some time after that member has started or joined.
-fn unreported(view: &View<'_>) -> Vec<NodeId> {
+///
+/// A report from before the state had its CAs does not count for server certificates: it lists every certificate as
+/// external, which needs no CA of the cluster. A node certificate is never external, so that identifies such a report.
+fn unreported(view: &View<'_>, role: AuthorityRole) -> Vec<NodeId> {
+    let state = view.state();
+    let may_be_outdated = role == AuthorityRole::Server && state.authority(AuthorityRole::Node).is_some();
     let mut members = view.members.ids();
-    members.retain(|node| view.state().certificates_of(*node).is_none());
+    members.extend(state.node_certificates().map(|report| report.node));
+    members.retain(|node| {
+        // `apply` checks the reports of registered nodes only, and a report can arrive before the registration.
+        let report = state.certificates_of(*node).filter(|_| state.nodes().any(|known| known == *node));
+        report.is_none_or(|it| may_be_outdated && it.peer.authority == 0)
+    });
     members
 }
 
 /// Rejects a change that is safe only if every member's certificates are known.
-fn must_have_all_reports(view: &View<'_>) -> Result<(), ApiError> {
-    match unreported(view).first() {
+fn must_have_all_reports(view: &View<'_>, role: AuthorityRole) -> Result<(), ApiError> {
+    match unreported(view, role).first() {
         Some(node) => Err(not_reported(&format!("Node {node} has not"))),
         None if view.state().node_certificates().next().is_none() => Err(not_reported("No node has")),
         None => Ok(()),
@@ -256,7 +266,7 @@ fn must_have_signed_nodes(view: &View<'_>, role: AuthorityRole, certificate: &st
     if role == AuthorityRole::Server {
         return Ok(());
     }
-    must_have_all_reports(view)?;
+    must_have_all_reports(view, role)?;
     let state = view.state();
     let is_theirs = |node| state.certificates_of(node).is_some_and(|known| *known.node_authority == *certificate);
     if state.nodes().all(is_theirs) {
@@ -309,7 +319,7 @@ impl Write for DropAuthority {
         let Some(authority) = view.state().authority(role).filter(|authority| authority.former.is_some()) else {
             return Ok(Plan::Answer(()));
         };
-        must_have_all_reports(view)?;
+        must_have_all_reports(view, role)?;
         Ok(Plan::Propose(Command::DropAuthority(state::DropAuthority { role, number: authority.number })))
     }
 

@@ -270,6 +270,13 @@ async fn report_early(keeper: Arc<Mutex<Keeper>>) {
     {
         tracing::debug!("the first certificate report failed and will be retried: {error:#}");
     }
+    // A new cluster gets its CAs a moment later. Until the next report, its certificates look like external ones.
+    while replica.local_state().state.authority(AuthorityRole::Node).is_none() {
+        tokio::time::sleep(FIRST_REPORT_POLL).await;
+    }
+    if let Err(error) = keeper.lock().await.report(&replica, SystemTime::now()).await {
+        tracing::debug!("the second certificate report failed and will be retried: {error:#}");
+    }
 }
 
 /// The authority that stays longest: others are on their way out.

@@ -112,15 +112,43 @@ async fn clients_keep_an_authority_and_it_is_none_of_the_cluster() {
 async fn no_ca_is_dropped_before_the_nodes_have_reported() {
     // As in a cluster's first second, the state knows no node.
     let world = World::new();
-    let [first, second, clients] = ["one", "two", "clients"].map(authority);
-    for ca in [&first, &second] {
+    let [first, clients] = ["one", "clients"].map(authority);
+    rotate_server_ca(&world).await;
+    let dropped = world.write::<DropAuthority>(DropAuthorityInput { authority: text("server") }).await;
+    is_refused(dropped, "No node has reported its certificates yet");
+    is_refused(set_client(&world, &clients, false).await, "No node has reported its certificates yet");
+    is_refused(set(&world, &first).await, "No node has reported its certificates yet");
+}
+
+#[tokio::test]
+async fn report_of_an_unregistered_node_does_not_allow_a_drop() {
+    let world = World::new();
+    report(&world, &authority("nodes"), 1, &authority("clients"));
+    rotate_server_ca(&world).await;
+    let dropped = world.write::<DropAuthority>(DropAuthorityInput { authority: text("server") }).await;
+    is_refused(dropped, "Node 3 has not reported its certificates yet");
+}
+
+#[tokio::test]
+async fn report_that_predates_the_cas_does_not_allow_a_drop() {
+    let world = world();
+    let [nodes, clients] = ["nodes", "clients"].map(authority);
+    report(&world, &nodes, 0, &clients);
+    set(&world, &nodes).await.unwrap();
+    rotate_server_ca(&world).await;
+    let drop = || world.write::<DropAuthority>(DropAuthorityInput { authority: text("server") });
+    is_refused(drop().await, "Node 3 has not reported its certificates yet");
+    // The server certificate really is external.
+    report(&world, &nodes, 1, &clients);
+    drop().await.unwrap();
+}
+
+/// Gives the cluster a server CA and then its successor.
+async fn rotate_server_ca(world: &World) {
+    for ca in ["first servers", "next servers"].map(authority) {
         let (certificate, key) = ca.to_pem();
         let private_key = bytes(key.expose_secret());
         let input = SetAuthorityInput { authority: text("server"), certificate: text(certificate), private_key };
         world.write::<SetAuthority>(input).await.unwrap();
     }
-    let dropped = world.write::<DropAuthority>(DropAuthorityInput { authority: text("server") }).await;
-    is_refused(dropped, "No node has reported its certificates yet");
-    is_refused(set_client(&world, &clients, false).await, "No node has reported its certificates yet");
-    is_refused(set(&world, &first).await, "No node has reported its certificates yet");
 }
