@@ -22,7 +22,6 @@ use crate::throttle::Turn;
 
 /// Longest time that a status waits for a quorum. After that, this node decides on the caller by its own state.
 const STATUS_BARRIER_TIME: Duration = Duration::from_secs(1);
-const NO_QUORUM: &str = "This node finds no leader that a quorum follows. Nothing was changed.";
 /// Characters of a `host:port`.
 const ADDRESS_CHARS: usize = 300;
 
@@ -271,8 +270,7 @@ impl Service {
                 Err(_) => door.view(caller, replica.local_state(), record)?,
             }
         } else {
-            let no_quorum = |_| ApiError::new(ErrorCode::ServiceUnavailable, NO_QUORUM);
-            let published = replica.read_barrier(deadline(caller)).await.map_err(no_quorum)?;
+            let published = replica.read_barrier(deadline(caller)).await.map_err(crate::door::no_quorum)?;
             door.current_view(caller, published, record)?
         };
         Ok((turn, view))

@@ -9,7 +9,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use api::Operation;
-use consensus::{Clock, Proposal, ProposeError, Published};
+use consensus::{Clock, NoQuorum, Proposal, ProposeError, Published};
 use key_service::Barrier;
 use state::{Access, Command, Outcome, Refusal, Secret, State, VersionEntry};
 use tasks::{FairPool, PoolLimits};
@@ -505,7 +505,7 @@ impl<R: Replicated> Door<R> {
         }
         // This node may be behind.
         let published = self.replicated.read_barrier(deadline(caller)).await;
-        let published = published.map_err(|_| ErrorCode::ServiceUnavailable)?;
+        let published = published.map_err(no_quorum)?;
         let result = authenticate(&published.state);
         if result.as_ref().is_err_and(is_failed_authentication) {
             self.throttle.failed(caller);
@@ -568,8 +568,7 @@ impl<R: Replicated> Door<R> {
         caller: &'a Caller,
         record: &mut OpenRecord<'_>,
     ) -> Result<View<'a>, ApiError> {
-        let published =
-            self.replicated.read_barrier(deadline(caller)).await.map_err(|_| ErrorCode::ServiceUnavailable)?;
+        let published = self.replicated.read_barrier(deadline(caller)).await.map_err(no_quorum)?;
         self.current_view(caller, published, record)
     }
 
@@ -582,7 +581,7 @@ impl<R: Replicated> Door<R> {
         record: &mut OpenRecord<'_>,
     ) -> Result<(View<'a>, Duration), ApiError> {
         let stale = self.replicated.read_stale(max_age, deadline(caller)).await;
-        let stale = stale.map_err(|_| ErrorCode::ServiceUnavailable)?;
+        let stale = stale.map_err(no_quorum)?;
         Ok((self.current_view(caller, stale.published, record)?, stale.age))
     }
 
@@ -705,7 +704,17 @@ pub(crate) fn deadline(caller: &Caller) -> Instant {
 
 pub(crate) fn not_proposed(error: ProposeError) -> ApiError {
     match error {
-        ProposeError::Unavailable => ErrorCode::ServiceUnavailable.into(),
+        ProposeError::Unavailable => ApiError::new(
+            ErrorCode::ServiceUnavailable,
+            "This node has no quorum, or too many writes are in flight. Nothing was changed.",
+        ),
         ProposeError::Unknown => ErrorCode::OutcomeUnknown.into(),
     }
+}
+
+/// The error for a read barrier that has failed.
+pub(crate) fn no_quorum(_: NoQuorum) -> ApiError {
+    let message = "This node has no quorum: it finds no leader that a quorum follows, or cannot catch up with the leader \
+                   in time. Nothing was changed.";
+    ApiError::new(ErrorCode::ServiceUnavailable, message)
 }

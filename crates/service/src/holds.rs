@@ -280,7 +280,7 @@ async fn propose(
     command: Command,
     deadline: Instant,
 ) -> Result<Result<Applied, Refusal>, ApiError> {
-    let published = replica.read_barrier(deadline).await.map_err(|_| ErrorCode::ServiceUnavailable)?;
+    let published = replica.read_barrier(deadline).await.map_err(crate::door::no_quorum)?;
     let decided_at = published.applied_index;
     let id = ProposalId::new(decided_at, key_service::random());
     let receipt = settled(replica, Proposal { id, principal, decided_at, command }, deadline).await?;

@@ -461,7 +461,7 @@ impl Administration for ChangeKeyring {
         principal: &Principal,
     ) -> Result<ChangeKeyringOutput, ApiError> {
         let (replica, deadline) = (service.replica(), Instant::now() + CHANGE_TIME);
-        let published = replica.read_barrier(deadline).await.map_err(|_| ErrorCode::ServiceUnavailable)?;
+        let published = replica.read_barrier(deadline).await.map_err(crate::door::no_quorum)?;
         let current = published.state.keyring().cloned();
         let revision = current.as_ref().map_or(0, |keyring| keyring.revision) + 1;
         let asked = request.asked.clone();

@@ -104,7 +104,7 @@ impl<R: Replicated> Door<R> {
         record: &mut OpenRecord<'_>,
     ) -> Result<Answer<AssumeRoleWithWebIdentityOutput>, ApiError> {
         // Providers are looked up first, since their keys may have to be fetched; what counts is the state after that.
-        let before = self.replicated.read_barrier(deadline(caller)).await.map_err(|_| ErrorCode::ServiceUnavailable)?;
+        let before = self.replicated.read_barrier(deadline(caller)).await.map_err(crate::door::no_quorum)?;
         must_be_bound(&caller.credential, &before.state)
             .inspect_err(|_| self.authenticator.tell_unbound(caller, &before.state))?;
         let providers = providers(&before.state, &request.role_arn, token.issuer());
@@ -166,8 +166,7 @@ impl<R: Replicated> Door<R> {
         let is_role_authorized = claims.session.authorizes_role(&request.role_arn)?;
         let session = request.session_name(attributes.name.as_ref())?;
 
-        let published =
-            self.replicated.read_barrier(deadline(caller)).await.map_err(|_| ErrorCode::ServiceUnavailable)?;
+        let published = self.replicated.read_barrier(deadline(caller)).await.map_err(crate::door::no_quorum)?;
         let (state, now) = (&published.state, self.clock.now());
         let denied = || not_authorized(Action::AssumeRoleWithWebIdentity);
         let is_same = |known: &&Arc<OidcProvider>| known.changed_at == provider.changed_at;
