@@ -165,3 +165,18 @@ fn secret_access_counts_reads_of_replicas() {
         assert_eq!(access["readers"][0]["reads"], 2, "{region}: {access}");
     }
 }
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn password_in_a_rejected_url_reaches_no_error_or_record() {
+    let cluster = Cluster::start(1).unwrap();
+    for (to, endpoint) in
+        [("s3://b/p", "http://ann:hunter2@127.0.0.1:1"), ("s3://ann:hunter2@b/p", "http://127.0.0.1:1")]
+    {
+        let set = ["backup", "schedule", "set", "--to", to, "--endpoint-url", endpoint, "--every", "5m"];
+        let rejected = cluster.conclave(set).args(["--credentials-secret", "s3"]).run().unwrap();
+        assert!(rejected.stderr.contains("error") && !rejected.stderr.contains("hunter2"), "{}", rejected.stderr);
+    }
+    let events = json_of(&cluster, &["audit", "lookup", "--event", "SetBackupSchedule"]).to_string();
+    assert!(events.contains("****@") && !events.contains("hunter2"), "{events}");
+}

@@ -92,7 +92,11 @@ impl Bucket {
         credentials: Option<Credentials>,
         may_reach: MayReach,
     ) -> Result<Self, PlaceError> {
-        let wrong = || PlaceError::Address(address.to_owned());
+        let wrong = || match address.contains('@') {
+            // The address may contain a password, so the error must not quote it.
+            true => PlaceError::Settings("the destination must be s3://BUCKET/PREFIX, without credentials".to_owned()),
+            false => PlaceError::Address(address.to_owned()),
+        };
         let (name, prefix) =
             address.strip_prefix(SCHEME).map(|rest| rest.split_once('/').unwrap_or((rest, ""))).ok_or_else(wrong)?;
         let is_name = |byte: u8| byte.is_ascii_alphanumeric() || b".-_".contains(&byte);

@@ -6,7 +6,7 @@ use types::limits;
 
 use super::answered::{DATE, dated};
 use super::fit::{fit, size};
-use super::summaries::summary;
+use super::summaries::{summary, without_credentials};
 
 /// Members by their names in CloudTrail.
 pub(super) type Members = Vec<(String, Value)>;
@@ -66,7 +66,7 @@ fn members(message: &Message, input: &mut dyn Input) -> Members {
 
 fn value(message: Option<&Message>, slot: Slot<'_>) -> Option<Value> {
     match slot {
-        Slot::Text(text) => text.clone().map(Value::Text),
+        Slot::Text(text) => text.as_deref().map(without_credentials).map(Value::Text),
         Slot::Flag(flag) => flag.map(Value::Flag),
         Slot::Whole(number) => number.map(Value::Whole),
         Slot::Number(number) => number.map(|number| Value::Text(number.to_string())),

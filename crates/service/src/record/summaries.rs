@@ -28,6 +28,19 @@ pub(super) fn summary(field: &str, text: &str) -> Option<(&'static str, Value)> 
     }
 }
 
+/// Masks the user and password if a recorded field is a URL that has them. Rejected requests are recorded too, so the
+/// URL need not be well-formed.
+pub(super) fn without_credentials(text: &str) -> String {
+    if let Some((scheme, rest)) = text.split_once("://")
+        && scheme.trim().bytes().all(|byte| byte.is_ascii_alphanumeric() || b"+-.".contains(&byte))
+        && let Some((credentials, address)) = rest.rsplit_once('@')
+        && (credentials.contains(':') || !credentials.contains('/'))
+    {
+        return format!("{scheme}://****@{address}");
+    }
+    text.to_owned()
+}
+
 /// Returns the host and port of a URL, without credentials, path and query.
 fn host(url: &str) -> Option<Value> {
     let uri = url.parse::<http::Uri>().ok().filter(|uri| uri.scheme().is_some())?;
@@ -53,6 +66,19 @@ fn certificates(pem: &str) -> Option<Vec<Value>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn credentials_in_urls_are_masked() {
+        for (text, expected) in [
+            ("http://user:hunter2@store:9000", "http://****@store:9000"),
+            ("s3://key:hun/ter@2@bucket/prefix", "s3://****@bucket/prefix"),
+            ("https://hunter2@host/", "https://****@host/"),
+            ("spiffe://corp/user/ann@corp", "spiffe://corp/user/ann@corp"),
+            ("see https://wiki:8443, or ask ann@corp", "see https://wiki:8443, or ask ann@corp"),
+        ] {
+            assert_eq!(without_credentials(text), expected);
+        }
+    }
 
     #[test]
     fn endpoint_is_reduced_to_its_host() {
