@@ -431,7 +431,7 @@ impl SyslogServer {
     /// # Errors
     /// The address is not `host:port`.
     pub(crate) fn place(&self) -> anyhow::Result<(String, u16)> {
-        host_and_port(&self.address).ok_or_else(|| anyhow::anyhow!("[audit.syslog] address: host:port"))
+        host_and_port(&self.address).ok_or_else(|| anyhow::anyhow!("[audit.syslog] address must be host:port"))
     }
 }
 
@@ -488,7 +488,7 @@ impl Audit {
         anyhow::ensure!(AUDIT_DAYS.contains(&self.days), "[audit] days: 1 to 3650");
         anyhow::ensure!(self.max_bytes >= AUDIT_LOG_BYTES, "[audit] max_bytes: at least {AUDIT_LOG_BYTES}");
         let is_https = |https: &HttpsCollector| https.url.starts_with("https://");
-        anyhow::ensure!(self.https.as_ref().is_none_or(is_https), "[audit.https] url: https://...");
+        anyhow::ensure!(self.https.as_ref().is_none_or(is_https), "[audit.https] url must start with https://");
         self.syslog.as_ref().map_or(Ok(()), SyslogServer::check)
     }
 }

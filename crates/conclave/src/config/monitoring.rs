@@ -92,7 +92,7 @@ impl Notify {
 
 impl Smtp {
     fn place(&self) -> anyhow::Result<(String, u16)> {
-        host_and_port(&self.address).context("[notify.smtp] address: host:port")
+        host_and_port(&self.address).context("[notify.smtp] address must be host:port")
     }
 
     fn server(&self) -> anyhow::Result<MailServer> {
