@@ -144,12 +144,18 @@ impl<'a> Chain<'a> {
 
     /// Follows the next run.
     fn take(&mut self, run: &Run) -> Result<(), TrailFault> {
-        let before = run.before();
+        // Archiving merges runs while the chain is verified, so this one may start with records that were checked.
+        let (mut before, mut frames) = (run.before(), frames(run.frame_bytes()));
+        while before.sequence < self.last()
+            && let Some(frame) = frames.next()
+        {
+            before = before.after(frame);
+        }
         match self.head {
             None => self.check_start(run.facts.first),
             Some(head) if head == before => {}
             Some(head) if head.sequence == before.sequence => {
-                return Err(self.fault(run.facts.first, "the record does not follow the one before it"));
+                return Err(self.fault(head.sequence + 1, "the record does not follow the one before it"));
             }
             // Verification continues behind an explained gap, so that it hides no later tampering.
             Some(head) if self.is_evicted(head.sequence + 1, before.sequence) => {}
@@ -161,7 +167,7 @@ impl<'a> Chain<'a> {
             }
         }
         let mut head = before;
-        for frame in frames(run.frame_bytes()) {
+        for frame in frames {
             head = head.after(frame);
             self.compare(head)?;
         }
@@ -274,4 +280,30 @@ fn eviction(Evicted { first, last, records, earliest_ms, .. }: Evicted) -> Trail
          period; the remaining chain is intact. Raise max_bytes in [audit]"
     );
     TrailFault { sequence: first, after: Timestamp::from_millis(earliest_ms), what }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::run::push_record;
+    use crate::{Kind, Record};
+
+    fn run(actions: &[&str]) -> Run {
+        let mut frames = Vec::new();
+        for action in actions {
+            push_record(&mut frames, &Record::new(Timestamp::ZERO, Kind::Call, (*action).to_owned()));
+        }
+        Run::parse(NodeId(1), 1, Run::bytes_of(Head::before_first(1), &frames)).unwrap()
+    }
+
+    #[test]
+    fn run_that_is_archived_during_verification_may_repeat_records_but_not_change_them() {
+        let expected = Expected { this: NodeId(1), anchors: &[], cutoff: Timestamp::ZERO, may_lag: &|_| false };
+        for (merged, is_intact) in [(["a", "b", "c"], true), (["a", "x", "c"], false)] {
+            let mut chain = Chain::new(NodeId(1), &expected, Vec::new(), None);
+            chain.take(&run(&["a", "b"])).unwrap();
+            assert_eq!(chain.take(&run(&merged)).is_ok(), is_intact);
+            assert_eq!(chain.last(), if is_intact { 3 } else { 2 });
+        }
+    }
 }
