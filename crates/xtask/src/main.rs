@@ -16,11 +16,9 @@ mod test;
 #[cfg(test)]
 mod arrows;
 #[cfg(test)]
-mod comments;
+mod layout;
 #[cfg(test)]
 mod pages;
-#[cfg(test)]
-mod words;
 
 use std::io::Write;
 use std::process::ExitCode;
