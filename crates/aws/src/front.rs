@@ -235,7 +235,7 @@ impl<A: UseCases> Front<A> {
         (body, held): (Zeroizing<Vec<u8>>, &Held),
         is_packed: bool,
     ) -> Result<Answer<Bytes>, ApiError> {
-        let mut asked = self.api.catalog().request(operation.declared());
+        let mut asked = service::Request::new(operation.declared());
         if (is_packed || body.len() > limits::SMALL_BODY_BYTES) && !operation.is_unsigned() {
             self.api.prove(Some(operation.declared()), caller).await?;
         }

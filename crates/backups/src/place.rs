@@ -101,7 +101,7 @@ impl Written {
     }
 }
 
-/// Reads a backup to its end. The function is not `async`, so that this crate optimizes the reading.
+/// Reads a backup to its end.
 fn read_back(file: Box<dyn Read + Send>, barrier: Option<Arc<Barrier>>) -> Result<BackupSum, PlaceError> {
     let backup = BackupReader::begin(BufReader::with_capacity(READ_BYTES, file))?;
     Ok(match barrier {

@@ -276,7 +276,6 @@ async fn serve(config: Arc<Config>, keeper: Keeper, services: Services, args: &S
     let sinks = sinks.start(&config.node.data_dir, &trail)?;
     let shared = trail.clone();
     let service = Service::new(
-        service::Catalog::new(),
         replica.clone(),
         barrier.clone(),
         custody.clone(),

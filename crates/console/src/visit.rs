@@ -89,7 +89,7 @@ impl Given<String> for &str {
 
 impl Visit<'_> {
     pub(crate) async fn ask<I: RequestInput>(&self, input: I) -> Result<Doc, ApiError> {
-        let mut request = self.service.catalog().request(&OPERATIONS[I::OPERATION]);
+        let mut request = Request::new(&OPERATIONS[I::OPERATION]);
         *(request.input() as &mut dyn Any).downcast_mut().ok_or(ErrorCode::InternalService)? = input;
         Box::pin(self.call(request)).await
     }

@@ -24,8 +24,7 @@ pub(crate) async fn handle<U: UseCases>(use_cases: &U, request: HttpRequest<Body
     let Some(operation) = Operation::of_path(request.uri().path()) else {
         return Status::unimplemented("").into_http();
     };
-    let mut grpc =
-        Grpc::new(OfOperation(operation, use_cases.catalog())).max_decoding_message_size(limits::REQUEST_BODY_BYTES);
+    let mut grpc = Grpc::new(OfOperation(operation)).max_decoding_message_size(limits::REQUEST_BODY_BYTES);
     grpc.unary(service_fn(|request| answer(use_cases, operation, request)), request).await
 }
 
@@ -49,7 +48,7 @@ async fn answer<U: UseCases>(
 
 /// The codec of an operation's messages.
 #[derive(Clone, Copy)]
-struct OfOperation(&'static Operation, service::Catalog);
+struct OfOperation(&'static Operation);
 
 impl Codec for OfOperation {
     type Encode = Answered;
@@ -72,7 +71,7 @@ impl Decoder for OfOperation {
 
     fn decode(&mut self, bytes: &mut DecodeBuf<'_>) -> Result<Option<service::Request>, Status> {
         let message = self.0.request;
-        let mut request = self.1.request(self.0);
+        let mut request = service::Request::new(self.0);
         // tonic hands over the whole message in one piece.
         must_be_bounded(message.name, bytes.chunk())?;
         decode::read(bytes.chunk(), message, request.input()).map_err(|_| Status::internal("unreadable"))?;

@@ -99,7 +99,6 @@ impl Service {
 
     /// Has this node make the scheduled backups whenever it leads, for as long as the service is there. `ports` are
     /// those of the node that are not in its membership.
-    #[cfg_attr(not(debug_assertions), inline)]
     pub fn keep_backups(&self, ports: Vec<u16>) {
         self.door.backup_reach.get_or_init(|| Arc::new(self.reach(crate::Destinations::default(), ports)));
         tasks::spawn(engine::run(Arc::downgrade(&self.door)));

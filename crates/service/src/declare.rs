@@ -1,6 +1,4 @@
 //! Short ways to declare use cases.
-//!
-//! The methods are `inline`, so that they are compiled with the rest of their use case: see [`crate::Catalog`].
 
 /// Declares use cases: the action, the input, the request that a function makes of it, and the output.
 macro_rules! use_case {
@@ -15,7 +13,6 @@ macro_rules! use_case {
 
             const ACTION: $crate::authorize::Action = $crate::authorize::Action::$action;
 
-            #[inline]
             fn parse(input: $input, home: &types::Namespace) -> Result<$request, types::ApiError> {
                 let parse: fn($input, &types::Namespace) -> Result<$request, types::ApiError> = $parse;
                 parse(input, home)
@@ -28,7 +25,6 @@ macro_rules! use_case {
 macro_rules! plain_write {
     ($($name:ident = $plan:expr;)+) => {$(
         impl $crate::door::Write for $name {
-            #[inline]
             fn plan(
                 request: &$crate::authorize::Authorized<'_, Self::Request>,
                 view: &$crate::door::View<'_>,
@@ -38,7 +34,6 @@ macro_rules! plain_write {
                 Ok(plan(request, view)?.map_or_else(done, $crate::door::Plan::Propose))
             }
 
-            #[inline]
             fn output(applied: state::Applied, _: &Self::Request, _: &$crate::door::View<'_>) -> Option<Self::Output> {
                 (applied == state::Applied::Noted).then(Default::default)
             }

@@ -34,11 +34,10 @@ use crate::sessions::web_identity::IdentityProviders;
 use crate::shape::SecretTarget;
 use crate::throttle::{ServiceLimits, Throttle, Turn};
 use crate::touch::{FirstRead, Touches};
-use crate::use_cases::action_of;
 use crate::vault::Vault;
 use crate::watch::Watchers;
 use crate::work::Work;
-pub(crate) use use_case::{Asked, Passing, Plan, Read, Reading, UseCase, Write, Writing};
+pub(crate) use use_case::{Call, DynRead, DynUseCase, DynWrite, Plan, Read, UseCase, Write};
 
 const MARKED_FOR_DELETION: &str = "You can't perform this operation on the secret because it was marked for deletion.";
 const SEALED: &str = "The node is sealed.";
@@ -277,13 +276,13 @@ impl<R: Replicated> Door<R> {
     }
 
     /// Has a request written down before its caller is proved, if this node knows the credential.
-    fn begin(&self, caller: &Caller, asked: &mut dyn Passing, record: &mut OpenRecord<'_>) {
+    fn begin(&self, caller: &Caller, call: &mut dyn DynUseCase, record: &mut OpenRecord<'_>) {
         if !IS_AUDITED || !self.recording.trail.has_beginnings() {
             return;
         }
         let published = self.replicated.local_state();
         if self.authenticator.knows(&caller.credential, &published.state) {
-            asked.show(record);
+            call.show(record);
             record.begin(self.authenticator.claimed(&caller.credential, &published.state));
         }
     }
@@ -297,17 +296,12 @@ impl<R: Replicated> Door<R> {
         OpenRecord::new(&self.recording, action, caller)
     }
 
-    /// The record of a request whose input no use case reads.
-    fn unread_record<'a>(&'a self, operation: &'static Operation, caller: &'a Caller) -> OpenRecord<'a> {
-        self.open_record(action_of(operation), caller).of_operation(Some(operation))
-    }
-
     /// Runs a reading use case as a test asks for it.
     #[cfg(test)]
     pub(crate) async fn read<U: Read>(&self, caller: &Caller, input: U::Input) -> Result<Answer<U::Output>, ApiError> {
-        let mut asked = Asked::<U>::new(input);
-        let answer = self.pass_reading(caller, &mut asked).await?;
-        asked.answered(answer)
+        let mut call = Call::<U>::new(input);
+        let answer = self.run_read(caller, &mut call).await?;
+        call.answered(answer)
     }
 
     /// Runs a writing use case.
@@ -316,23 +310,19 @@ impl<R: Replicated> Door<R> {
         caller: &Caller,
         input: U::Input,
     ) -> Result<Answer<U::Output>, ApiError> {
-        let mut asked = Asked::<U>::new(input);
-        let answer = self.pass_writing(caller, &mut asked).await?;
-        asked.answered(answer)
+        let mut call = Call::<U>::new(input);
+        let answer = self.run_write(caller, &mut call).await?;
+        call.answered(answer)
     }
 
     /// Lets a use case read one state that has passed the barrier, the data excepted that may be older.
     ///
     /// # Correctness
     /// A relaxed read is authenticated and authorized on a state that is as fresh as that of any other read.
-    pub(crate) async fn pass_reading(
-        &self,
-        caller: &Caller,
-        reading: &mut dyn Reading,
-    ) -> Result<Answer<()>, ApiError> {
-        let mut record = self.open_record(reading.action(), caller).of_operation(reading.operation());
-        let result = self.read_recorded(caller, reading, &mut record).await;
-        if let (Ok(answer), Some(output)) = (&result, reading.output()) {
+    pub(crate) async fn run_read(&self, caller: &Caller, call: &mut dyn DynRead) -> Result<Answer<()>, ApiError> {
+        let mut record = self.open_record(call.action(), caller).of_operation(call.operation());
+        let result = self.read_recorded(caller, call, &mut record).await;
+        if let (Ok(answer), Some(output)) = (&result, call.output()) {
             record.answered(output, answer.applied_index);
         }
         record.end(result).await
@@ -342,14 +332,14 @@ impl<R: Replicated> Door<R> {
     pub(crate) async fn read_recorded(
         &self,
         caller: &Caller,
-        reading: &mut dyn Reading,
+        call: &mut dyn DynRead,
         record: &mut OpenRecord<'_>,
     ) -> Result<Answer<()>, ApiError> {
         let _turn = self.enter(caller)?;
         if record.may_give_secrets() {
-            self.begin(caller, reading, record);
+            self.begin(caller, call, record);
         }
-        let relaxation = match reading.may_be_relaxed() {
+        let relaxation = match call.may_be_relaxed() {
             true => self.relaxed_reads.relaxation(caller),
             false => consistency(caller).map(|_| None),
         };
@@ -364,19 +354,19 @@ impl<R: Replicated> Door<R> {
         };
         self.throttle.charge(&view.principal, caller.arrived)?;
         let relaxation = relaxation?;
-        let action = reading.action();
-        reading.parse(&view.namespace, record)?;
-        let mut view = view.abroad(action, reading.target()?).unwrap_or(view);
+        let action = call.action();
+        call.parse(&view.namespace, record)?;
+        let mut view = view.abroad(action, call.target()?).unwrap_or(view);
         let mut age = age;
-        if age.is_some() && rests_on_tags(&view, reading.target()?) {
+        if age.is_some() && rests_on_tags(&view, call.target()?) {
             // To others tags are data, which may be old; here they decide what the caller is to the secret.
             let newer = self.view_past_barrier(caller, record).await?;
-            (view, age) = (newer.abroad(action, reading.target()?).unwrap_or(newer), None);
+            (view, age) = (newer.abroad(action, call.target()?).unwrap_or(newer), None);
         }
         if let Some(relaxation) = relaxation {
-            authorize_any(&view, relaxation.action(), reading.target()?, &mut record.decision)?;
+            authorize_any(&view, relaxation.action(), call.target()?, &mut record.decision)?;
         }
-        reading.act(&view, &mut record.decision).await?;
+        call.act(&view, &mut record.decision).await?;
         Ok(Answer { output: (), applied_index: view.published.applied_index, age })
     }
 
@@ -386,14 +376,10 @@ impl<R: Replicated> Door<R> {
     /// It plans on this node's own state, which may be behind. That is safe because `apply` refuses a command whose
     /// grounds have changed since `decided_at`, and because a refusal, or an answer without a command, is only given
     /// on a state that has passed the barrier.
-    pub(crate) async fn pass_writing(
-        &self,
-        caller: &Caller,
-        writing: &mut dyn Writing,
-    ) -> Result<Answer<()>, ApiError> {
-        let mut record = self.open_record(writing.action(), caller).of_operation(writing.operation());
-        let result = self.write_recorded(caller, writing, &mut record).await;
-        if let (Ok(answer), Some(output)) = (&result, writing.output()) {
+    pub(crate) async fn run_write(&self, caller: &Caller, call: &mut dyn DynWrite) -> Result<Answer<()>, ApiError> {
+        let mut record = self.open_record(call.action(), caller).of_operation(call.operation());
+        let result = self.write_recorded(caller, call, &mut record).await;
+        if let (Ok(answer), Some(output)) = (&result, call.output()) {
             record.answered(output, answer.applied_index);
         }
         record.end(result).await
@@ -406,9 +392,9 @@ impl<R: Replicated> Door<R> {
         input: U::Input,
         record: &mut OpenRecord<'_>,
     ) -> Result<Answer<U::Output>, ApiError> {
-        let mut asked = Asked::<U>::new(input);
-        let answer = self.write_recorded(caller, &mut asked, record).await?;
-        let answer = asked.answered(answer)?;
+        let mut call = Call::<U>::new(input);
+        let answer = self.write_recorded(caller, &mut call, record).await?;
+        let answer = call.answered(answer)?;
         record.answered(&answer.output, answer.applied_index);
         Ok(answer)
     }
@@ -417,12 +403,12 @@ impl<R: Replicated> Door<R> {
     pub(crate) async fn write_recorded(
         &self,
         caller: &Caller,
-        writing: &mut dyn Writing,
+        call: &mut dyn DynWrite,
         record: &mut OpenRecord<'_>,
     ) -> Result<Answer<()>, ApiError> {
         let _turn = self.enter(caller)?;
         record.must_be_recordable()?;
-        self.begin(caller, writing, record);
+        self.begin(caller, call, record);
         record.hasten().await;
         let (mut view, mut past_barrier) = match self.view(caller, self.replicated.local_state(), record) {
             // `apply` knows which policies look at tags, but for those that a session was begun with.
@@ -436,19 +422,19 @@ impl<R: Replicated> Door<R> {
         self.throttle.charge(&view.principal, caller.arrived)?;
         // A write has no use for one, and yet it must not be misspelt.
         consistency(caller)?;
-        writing.parse(&view.namespace, record)?;
+        call.parse(&view.namespace, record)?;
 
         for _ in 0..limits::DECISIONS_PER_REQUEST {
-            let abroad = view.abroad(writing.action(), writing.target()?);
+            let abroad = view.abroad(call.action(), call.target()?);
             let here = abroad.as_ref().unwrap_or(&view);
-            let refusal = match writing.plan(here, &mut record.decision) {
+            let refusal = match call.plan(here, &mut record.decision) {
                 Ok(Plan::Propose(command)) => match self.propose(here, command).await? {
                     (Ok(applied), applied_index) => {
-                        let newer = match writing.answers_from_state() {
+                        let newer = match call.answers_from_state() {
                             true => Some(self.view_of_change(caller, record).await?),
                             false => None,
                         };
-                        writing.applied(applied, newer.as_ref().unwrap_or(here))?;
+                        call.applied(applied, newer.as_ref().unwrap_or(here))?;
                         return Ok(Answer { output: (), applied_index, age: None });
                     }
                     (Err(refusal), _) => Some(refusal),
@@ -466,7 +452,7 @@ impl<R: Replicated> Door<R> {
                 // This node may be behind.
                 Ok(Plan::Answer(())) | Err(_) => None,
             };
-            if let Some(error) = refusal.and_then(|refusal| writing.refused(refusal, here)) {
+            if let Some(error) = refusal.and_then(|refusal| call.refused(refusal, here)) {
                 return Err(error);
             }
             let newer = self.view_past_barrier(caller, record).await?;
@@ -488,10 +474,16 @@ impl<R: Replicated> Door<R> {
     /// # Errors
     /// Those of [`Self::enter`] and of authentication; ServiceUnavailable without a quorum, for callers whom this node
     /// does not know.
-    pub(crate) async fn prove(&self, operation: Option<&'static Operation>, caller: &Caller) -> Result<(), ApiError> {
+    pub(crate) async fn prove(
+        &self,
+        operation: Option<(&'static Operation, Action)>,
+        caller: &Caller,
+    ) -> Result<(), ApiError> {
         let result = self.prove_unrecorded(caller).await;
         match operation {
-            Some(operation) if result.is_err() => self.unread_record(operation, caller).end(result).await,
+            Some((operation, action)) if result.is_err() => {
+                self.open_record(action, caller).of_operation(Some(operation)).end(result).await
+            }
             _ => result,
         }
     }
@@ -518,10 +510,11 @@ impl<R: Replicated> Door<R> {
     pub(crate) async fn refuse<T>(
         &self,
         operation: &'static Operation,
+        action: Action,
         caller: &Caller,
         error: ApiError,
     ) -> Result<T, ApiError> {
-        let mut record = self.unread_record(operation, caller);
+        let mut record = self.open_record(action, caller).of_operation(Some(operation));
         let result = self.refuse_recorded(caller, error, &mut record).await;
         record.end(result).await
     }

@@ -117,5 +117,5 @@ pub use terms::{ChangedTerms, TermKeeper, Terms, TermsHealth, resealed_for};
 pub use throttle::{Rate, ServiceLimits};
 pub use trail_proofs::{NodeTrail, TrailAnchorsOutput, VerifyTrailOutput};
 pub use upgrades::{KnownLevels, NodeLevels, UpgradeOutput};
-pub use use_cases::{Catalog, Request, UseCases};
+pub use use_cases::{Request, UseCases};
 pub use watch::Watching;

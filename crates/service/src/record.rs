@@ -384,7 +384,7 @@ impl<'a> OpenRecord<'a> {
         self.end_with(result.as_ref().err().cloned()).map(|ended| ended.and(result))
     }
 
-    /// The part of [`Self::end`] that is compiled once for all types of answers.
+    /// The part of [`Self::end`] that does not depend on the output.
     async fn end_with(mut self, error: Option<ApiError>) -> Result<(), ApiError> {
         let ending = error.as_ref().map_or(Ending::Answered, |error| Ending::Refused(error.code));
         let has_changed = !is_read_only(self.event().1);

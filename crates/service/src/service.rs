@@ -1,7 +1,4 @@
 //! The service: what fronts call.
-//!
-//! The methods that start backups, monitoring and the care of barrier terms are `inline` in releases. So the binary
-//! compiles these tasks, without optimization and much sooner. The tasks mostly wait, or call optimized functions.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -19,7 +16,6 @@ use crate::record::Recorder;
 use crate::rotations::{RotationCounts, RotationSettings};
 use crate::sealing::{KeyCustody, Providers};
 use crate::throttle::ServiceLimits;
-use crate::use_cases::Catalog;
 
 /// The clock of this node, for what is not replicated: signature dates and stamps of forged answers.
 pub use consensus::Clock;
@@ -28,7 +24,6 @@ pub use consensus::Clock;
 #[derive(Clone)]
 pub struct Service {
     pub(crate) door: Arc<Door<Replica>>,
-    pub(crate) catalog: Catalog,
     pub(crate) intake: Intake,
     pub(crate) providers: Providers,
 }
@@ -44,7 +39,6 @@ impl Service {
     /// regions is the default one.
     #[expect(clippy::too_many_arguments, reason = "it is called once, by what puts a node together")]
     pub fn new(
-        catalog: Catalog,
         replica: Replica,
         barrier: Arc<Barrier>,
         custody: Arc<dyn KeyCustody>,
@@ -68,7 +62,7 @@ impl Service {
         });
         tasks::spawn(crate::record::keep(Arc::downgrade(&door)));
         tasks::spawn(crate::keys::work::run(Arc::downgrade(&door)));
-        Self { door, catalog, intake: Intake::default(), providers: Providers::new(custody) }
+        Self { door, intake: Intake::default(), providers: Providers::new(custody) }
     }
 
     /// Records that the node seals itself.

@@ -103,7 +103,6 @@ impl TermsHealth {
 impl Service {
     /// Has the service look after the barrier terms whenever this node leads. Older terms go once the newest one is as
     /// old as `grace`, which should be no less than the longest session; `None` keeps them.
-    #[cfg_attr(not(debug_assertions), inline)]
     pub fn keep_terms(
         &self,
         keeper: Arc<dyn TermKeeper>,

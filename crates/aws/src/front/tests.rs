@@ -128,10 +128,6 @@ fn description() -> SecretDescription {
 }
 
 impl UseCases for Script {
-    fn catalog(&self) -> service::Catalog {
-        service::Catalog::new()
-    }
-
     fn regions(&self) -> &[Region] {
         &self.regions
     }
@@ -164,7 +160,7 @@ impl UseCases for Script {
         caller: &Caller,
         error: ApiError,
     ) -> Result<T, ApiError> {
-        assert_eq!(self.catalog().request(operation).action(), self.refuses);
+        assert_eq!(service::Request::new(operation).action(), self.refuses);
         self.decoded.fetch_add(1, Ordering::Relaxed);
         self.authenticated(caller)?;
         Err(error)

@@ -2,7 +2,7 @@
 
 use api::{OPERATIONS, Operation};
 use proptest::prelude::*;
-use service::Catalog;
+use service::Request;
 use types::ErrorCode;
 
 use super::read;
@@ -78,7 +78,7 @@ fn read_as_everything(body: &[u8]) {
     let is_json =
         |operation: &&Operation| matches!(operation.aws_service, Some("secretsmanager" | "kms" | "cloudtrail"));
     for operation in OPERATIONS.iter().filter(is_json) {
-        if let Err(error) = read(body, operation.request, Catalog::new().request(operation).input()) {
+        if let Err(error) = read(body, operation.request, Request::new(operation).input()) {
             assert_eq!(error.code, ErrorCode::Serialization);
             assert!(error.message.len() < 200, "{}", error.message);
         }

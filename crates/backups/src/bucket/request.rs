@@ -65,12 +65,10 @@ impl Sums {
     /// Computes them off the runtime's threads: a part takes some time.
     async fn of(body: &Bytes) -> Result<Self, PlaceError> {
         let body = body.clone();
-        blocking(move || Ok(Self::compute(&body))).await
-    }
-
-    /// A function of its own, so that this crate compiles and optimizes the hashes.
-    fn compute(body: &[u8]) -> Self {
-        Self { md5: BASE64_STANDARD.encode(Md5::digest(body)), sha256: hex::encode(Sha256::digest(body)) }
+        blocking(move || {
+            Ok(Self { md5: BASE64_STANDARD.encode(Md5::digest(&body)), sha256: hex::encode(Sha256::digest(&body)) })
+        })
+        .await
     }
 }
 

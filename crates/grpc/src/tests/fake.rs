@@ -202,10 +202,6 @@ pub(super) fn version() -> VersionId {
 }
 
 impl UseCases for Fake {
-    fn catalog(&self) -> service::Catalog {
-        service::Catalog::new()
-    }
-
     fn regions(&self) -> &[Region] {
         &self.regions
     }

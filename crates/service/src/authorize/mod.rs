@@ -157,7 +157,7 @@ pub(crate) fn authorize<'r, T: Target>(
     authorize_any(view, action, request, trace).map(|()| Authorized(request))
 }
 
-/// The same for a request of any type, so that it is compiled once for all operations.
+/// Like [`authorize`], for a type-erased request. It returns no [`Authorized`].
 ///
 /// # Errors
 /// AccessDenied, in the words of AWS.

@@ -204,7 +204,7 @@ fn refused(why: String) -> ApiError {
     ApiError::new(ErrorCode::InvalidRequest, why)
 }
 
-/// Looks through a backup for a secret. The function has no type parameter, so that this crate optimizes the search.
+/// Looks through a backup for a secret.
 fn find_named(
     backup: OpenBackup,
     barrier: &Arc<Barrier>,

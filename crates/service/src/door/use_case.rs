@@ -77,13 +77,13 @@ pub(crate) trait Write: UseCase {
 }
 
 /// A use case on its way through the door: what it was asked, then the request, and at last the output.
-pub(crate) struct Asked<U: UseCase> {
+pub(crate) struct Call<U: UseCase> {
     pub(crate) input: Option<U::Input>,
     request: Option<U::Request>,
     pub(crate) output: Option<U::Output>,
 }
 
-impl<U: UseCase> Asked<U> {
+impl<U: UseCase> Call<U> {
     pub(crate) const fn new(input: U::Input) -> Self {
         Self { input: Some(input), request: None, output: None }
     }
@@ -99,8 +99,8 @@ impl<U: UseCase> Asked<U> {
     }
 }
 
-/// A use case of any type, so that the door is compiled once for all of them.
-pub(crate) trait Passing: Send {
+/// The object-safe form of [`UseCase`], which the pipeline drives step by step.
+pub(crate) trait DynUseCase: Send {
     fn action(&self) -> Action;
 
     /// The operation; `None` where it has the name of its action.
@@ -121,7 +121,7 @@ pub(crate) trait Passing: Send {
     fn output(&self) -> Option<&dyn Output>;
 }
 
-impl<U: UseCase> Passing for Asked<U> {
+impl<U: UseCase> DynUseCase for Call<U> {
     fn action(&self) -> Action {
         U::ACTION
     }
@@ -155,7 +155,7 @@ impl<U: UseCase> Passing for Asked<U> {
 }
 
 /// A reading use case of any type.
-pub(crate) trait Reading: Passing {
+pub(crate) trait DynRead: DynUseCase {
     fn may_be_relaxed(&self) -> bool;
 
     /// Authorizes the request and answers it from one state.
@@ -166,7 +166,7 @@ pub(crate) trait Reading: Passing {
     ) -> BoxFuture<'a, Result<(), ApiError>>;
 }
 
-impl<U: Read> Reading for Asked<U> {
+impl<U: Read> DynRead for Call<U> {
     fn may_be_relaxed(&self) -> bool {
         U::MAY_BE_RELAXED
     }
@@ -186,7 +186,7 @@ impl<U: Read> Reading for Asked<U> {
 }
 
 /// A writing use case of any type.
-pub(crate) trait Writing: Passing {
+pub(crate) trait DynWrite: DynUseCase {
     /// Authorizes the request and plans it on one state. An answer is kept.
     fn plan(&mut self, view: &View<'_>, trace: &mut Option<Decision>) -> Result<Plan<()>, ApiError>;
 
@@ -199,7 +199,7 @@ pub(crate) trait Writing: Passing {
     fn refused(&self, refusal: Refusal, view: &View<'_>) -> Option<ApiError>;
 }
 
-impl<U: Write> Writing for Asked<U> {
+impl<U: Write> DynWrite for Call<U> {
     fn plan(&mut self, view: &View<'_>, trace: &mut Option<Decision>) -> Result<Plan<()>, ApiError> {
         let authorized = authorize(view, U::ACTION, self.request()?, trace)?;
         Ok(match U::plan(&authorized, view)? {

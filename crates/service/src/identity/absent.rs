@@ -6,7 +6,7 @@ use types::{ApiError, ErrorCode, Namespace, Principal};
 
 use super::{role, user};
 use crate::authorize::{Action, Decision, Target, authorize};
-use crate::door::{Passing, Reading, View};
+use crate::door::{DynRead, DynUseCase, View};
 use crate::record::OpenRecord;
 use crate::shape::identity::{AbsentAsked, Entity, IdentityRequest, on_absent};
 
@@ -23,7 +23,7 @@ impl OnAbsent {
     }
 }
 
-impl Passing for OnAbsent {
+impl DynUseCase for OnAbsent {
     fn action(&self) -> Action {
         Action::OnAbsent(self.absent.action)
     }
@@ -47,7 +47,7 @@ impl Passing for OnAbsent {
     }
 }
 
-impl Reading for OnAbsent {
+impl DynRead for OnAbsent {
     fn may_be_relaxed(&self) -> bool {
         false
     }

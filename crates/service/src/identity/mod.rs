@@ -185,7 +185,6 @@ macro_rules! use_cases {
             type Output = $output;
             const ACTION: crate::authorize::Action = crate::authorize::Action::$use_case;
 
-            #[inline]
             fn parse(input: Self::Input, namespace: &types::Namespace) -> Result<Self::Request, types::ApiError> {
                 $parse(input, namespace)
             }
@@ -200,7 +199,6 @@ macro_rules! changes {
         crate::identity::use_cases! { $($(#[$doc])* $use_case($input => $request) -> () = $parse;)+ }
 
         $(impl $use_case {
-            #[inline]
             fn change(
                 request: &<Self as crate::door::UseCase>::Request,
                 view: &crate::door::View<'_>,
@@ -215,7 +213,6 @@ macro_rules! changes {
         }
 
         impl crate::door::Write for $use_case {
-            #[inline]
             fn plan(
                 request: &crate::authorize::Authorized<'_, Self::Request>,
                 view: &crate::door::View<'_>,
@@ -223,7 +220,6 @@ macro_rules! changes {
                 Ok(crate::identity::change(view, Self::change(request, view)?))
             }
 
-            #[inline]
             fn output(
                 applied: state::Applied,
                 request: &Self::Request,
@@ -237,7 +233,6 @@ macro_rules! changes {
                 Some(())
             }
 
-            #[inline]
             fn refused_by_identity(
                 refusal: state::IdentityRefusal,
                 request: &Self::Request,

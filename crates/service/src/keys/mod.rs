@@ -188,14 +188,12 @@ macro_rules! changes {
             type Output = ();
             const ACTION: crate::authorize::Action = crate::authorize::Action::$use_case;
 
-            #[inline]
             fn parse(input: Self::Input, namespace: &types::Namespace) -> Result<Self::Request, types::ApiError> {
                 $parse(input, namespace)
             }
         }
 
         impl crate::door::Write for $use_case {
-            #[inline]
             fn plan(
                 request: &crate::authorize::Authorized<'_, Self::Request>,
                 view: &crate::door::View<'_>,
@@ -205,7 +203,6 @@ macro_rules! changes {
                 Ok(crate::keys::change(key, change(request, key)))
             }
 
-            #[inline]
             fn output(
                 applied: state::Applied,
                 _: &Self::Request,
@@ -214,7 +211,6 @@ macro_rules! changes {
                 matches!(applied, state::Applied::KeyChanged { .. }).then_some(())
             }
 
-            #[inline]
             fn refused_by_key(
                 refusal: state::KeyRefusal,
                 request: &Self::Request,

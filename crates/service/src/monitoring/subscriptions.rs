@@ -71,7 +71,7 @@ impl<R: Replicated> Door<R> {
         caller: &Caller,
         input: SubscribeInput,
     ) -> Result<Answer<Subscribed>, ApiError> {
-        self.prove(Some(&api::OPERATIONS[SubscribeInput::OPERATION]), caller).await?;
+        self.prove(Some((&api::OPERATIONS[SubscribeInput::OPERATION], Action::Subscribe)), caller).await?;
         let (protocol, endpoint) =
             (input.protocol.as_deref().unwrap_or_default(), input.endpoint.as_deref().unwrap_or_default());
         let is_allowed = match (self.monitor.get(), Endpoint::parse(protocol, endpoint)) {

@@ -193,7 +193,7 @@ mod tests {
     fn no_secret_of_any_operation_comes_into_a_record() {
         let mut canaries = 0;
         for operation in OPERATIONS {
-            let mut request = crate::Catalog::new().request(operation);
+            let mut request = crate::Request::new(operation);
             fill(operation.request, request.input(), &mut canaries);
             let shown = in_record(Parameters::of(operation.request, request.input()), false);
             let shown = format!("{shown:?}");

@@ -9,7 +9,7 @@ use types::{ErrorCode, Principal};
 
 use super::people::People;
 use super::world::{World, account, bytes, text};
-use crate::Catalog;
+use crate::Request;
 use crate::api::PutResourcePolicyInput;
 use crate::api::cluster::SetClientAuthorityInput;
 use crate::api::identity::AttachUserPolicyInput;
@@ -49,7 +49,7 @@ fn fill(message: &Message, input: &mut dyn Input, value: &str) {
 
 /// Returns the record of a denied request for which the authorizer reported no resource, which is the worst case.
 async fn denied_record(world: &World, operation: &'static Operation, value: &str) -> Record {
-    let mut request = Catalog::new().request(operation);
+    let mut request = Request::new(operation);
     fill(operation.request, request.input(), value);
     let mut record = world.door.open_record(action_of(operation), &world.caller);
     record.principal = Some(Principal::Root(account()));

@@ -12,6 +12,7 @@ use super::world::{
     powerless_user, seal_access_key, signed, text, token, user_id,
 };
 use crate::api::{CreateSecretInput, GetSecretValueInput};
+use crate::authorize::Action;
 use crate::caller::Credential;
 use crate::reads::RelaxedReads;
 use crate::record::Ending;
@@ -411,10 +412,16 @@ fn futures_of_use_cases_may_move_between_threads() {
 async fn what_was_wrong_with_a_request_is_told_to_its_proven_sender_only() {
     let mut world = World::new();
     let wrong = || ApiError::from(ErrorCode::Serialization);
-    let refused = world.door.refuse::<()>(operation::<GetSecretValueInput>(), &world.caller, wrong()).await;
+    let refused = world
+        .door
+        .refuse::<()>(operation::<GetSecretValueInput>(), Action::GetSecretValue, &world.caller, wrong())
+        .await;
     assert_eq!(refused.unwrap_err().code, ErrorCode::Serialization);
     world.caller = caller(signed(ACCESS_KEY, b"wrong"), "us-east-1");
-    let refused = world.door.refuse::<()>(operation::<GetSecretValueInput>(), &world.caller, wrong()).await;
+    let refused = world
+        .door
+        .refuse::<()>(operation::<GetSecretValueInput>(), Action::GetSecretValue, &world.caller, wrong())
+        .await;
     assert_eq!(refused.unwrap_err().code, ErrorCode::InvalidSignature);
     let endings: Vec<Ending> = world.seen().iter().map(|seen| seen.ending).collect();
     assert_eq!(endings, [Ending::Refused(ErrorCode::Serialization), Ending::Refused(ErrorCode::InvalidSignature)]);

@@ -17,6 +17,7 @@ use super::world::{ACCESS_KEY, ACCESS_KEY_SECRET, START, World, caller, operatio
 use crate::api::audit::{LookupAttributeInput, LookupEventsInput, SearchEventsInput};
 use crate::api::keys::GenerateRandomInput;
 use crate::api::{BatchGetSecretValueInput, GetRandomPasswordInput, RestoreSecretInput, RetryRotationInput};
+use crate::authorize::Action;
 use crate::keys::GenerateRandom;
 use crate::secrets::{BatchGetSecretValue, GetRandomPassword, RestoreSecret, RetryRotation};
 use crate::trail::{LookupEvents, SearchEvents};
@@ -285,7 +286,11 @@ async fn the_records_of_a_batch_have_the_decision_on_each_secret() {
 async fn a_request_that_is_not_read_is_recorded_by_its_operation() {
     let mut world = World::new();
     let error = ApiError::from(ErrorCode::Serialization);
-    world.door.refuse::<()>(operation::<RetryRotationInput>(), &world.caller, error).await.unwrap_err();
+    world
+        .door
+        .refuse::<()>(operation::<RetryRotationInput>(), Action::RotateSecret, &world.caller, error)
+        .await
+        .unwrap_err();
     // Its permission is that of RotateSecret.
     assert_eq!(last(&world).action, "secretsmanager:RetryRotation");
     world.caller = caller(signed(ACCESS_KEY, b"wrong"), "us-east-1");

@@ -7,6 +7,7 @@ use types::{AccessKeyId, ApiError, ErrorCode};
 
 use super::world::{ACCESS_KEY, ACCESS_KEY_SECRET, World, caller, operation, signed, token};
 use crate::api::GetSecretValueInput;
+use crate::authorize::Action;
 use crate::caller::{Credential, SignatureCheck};
 use crate::record::Ending;
 use crate::throttle::{Rate, ServiceLimits};
@@ -46,7 +47,10 @@ async fn who_is_over_the_ceiling_is_throttled_and_recorded_and_nothing_is_done()
     assert_eq!(world.get("s").await.unwrap_err(), ErrorCode::Throttling.into());
     assert_eq!(world.put("s", &token("v2"), "two", &[]).await.unwrap_err().code, ErrorCode::Throttling);
     let malformed = ApiError::from(ErrorCode::Serialization);
-    let refused = world.door.refuse::<()>(operation::<GetSecretValueInput>(), &world.caller, malformed).await;
+    let refused = world
+        .door
+        .refuse::<()>(operation::<GetSecretValueInput>(), Action::GetSecretValue, &world.caller, malformed)
+        .await;
     assert_eq!(refused.unwrap_err().code, ErrorCode::Throttling);
     assert_eq!(world.cluster.lock().proposals, proposals);
     let throttled = world.seen().into_iter().filter(|seen| seen.ending == Ending::Refused(ErrorCode::Throttling));

@@ -173,7 +173,6 @@ macro_rules! use_cases {
             type Output = $output;
             const ACTION: Action = Action::$use_case;
 
-            #[inline]
             fn parse(input: Self::Input, _: &Namespace) -> Result<Self::Request, ApiError> {
                 let parse: fn($input) -> Result<$request, ApiError> = $parse;
                 parse(input)

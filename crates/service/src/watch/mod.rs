@@ -47,7 +47,7 @@ use crate::api::{
 };
 use crate::authorize::Action;
 use crate::caller::Caller;
-use crate::door::{Asked, Door, Passing, Reading, View};
+use crate::door::{Call, Door, DynRead, DynUseCase, View};
 use crate::record::OpenRecord;
 use crate::replicated::Replicated;
 use crate::secrets::{GetSecretValue, describe};
@@ -491,7 +491,7 @@ async fn value_on<R: Replicated>(
     arn: &SecretArn,
 ) -> Result<Option<GetSecretValueOutput>, ApiError> {
     let input = GetSecretValueInput { secret_id: Some(arn.as_str().to_owned()), ..GetSecretValueInput::default() };
-    let mut asked = Asked::<GetSecretValue>::new(input);
+    let mut asked = Call::<GetSecretValue>::new(input);
     let mut record = door.open_record(Action::GetSecretValue, caller);
     let read = read_recorded(door, caller, state, &mut asked, &mut record).await;
     if let (Ok(applied_index), Some(output)) = (&read, asked.output()) {
@@ -509,7 +509,7 @@ async fn read_recorded<R: Replicated>(
     door: &Door<R>,
     caller: &Caller,
     state: Arc<Published>,
-    asked: &mut Asked<GetSecretValue>,
+    asked: &mut Call<GetSecretValue>,
     record: &mut OpenRecord<'_>,
 ) -> Result<u64, ApiError> {
     let view = door.view(caller, state, record)?;

@@ -26,7 +26,7 @@ use super::inputs::{Dimension, Shape};
 use super::samples::Samples;
 use crate::authorize::Effect;
 use crate::caller::Caller;
-use crate::door::{Asked, Read, Reading, UseCase, Write, Writing};
+use crate::door::{Call, DynRead, DynWrite, Read, UseCase, Write};
 use crate::tests::people::People;
 use crate::tests::world::{World, home};
 use crate::use_cases::{UseCaseVisitor, visit_use_cases};
@@ -65,8 +65,8 @@ enum Stage {
 
 /// A request that is ready to run.
 enum Prepared {
-    Read(Box<dyn Reading>),
-    Write(Box<dyn Writing>),
+    Read(Box<dyn DynRead>),
+    Write(Box<dyn DynWrite>),
     /// Administration needs real nodes, so its input is only parsed.
     Parsed(Result<(), ApiError>),
 }
@@ -89,11 +89,11 @@ impl Cases {
 
 impl UseCaseVisitor for Cases {
     fn read<U: Read<Input: RequestInput>>(&mut self) {
-        self.add::<U::Input>(|input| Prepared::Read(Box::new(Asked::<U>::new(*input.downcast().unwrap()))));
+        self.add::<U::Input>(|input| Prepared::Read(Box::new(Call::<U>::new(*input.downcast().unwrap()))));
     }
 
     fn write<U: Write<Input: RequestInput>>(&mut self) {
-        self.add::<U::Input>(|input| Prepared::Write(Box::new(Asked::<U>::new(*input.downcast().unwrap()))));
+        self.add::<U::Input>(|input| Prepared::Write(Box::new(Call::<U>::new(*input.downcast().unwrap()))));
     }
 
     fn administer<U: UseCase<Input: RequestInput>>(&mut self) {

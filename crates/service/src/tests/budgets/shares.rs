@@ -14,7 +14,7 @@ use crate::api::login_profiles::{CreateLoginProfileInput, UpdateLoginProfileInpu
 use crate::authorize::Action;
 use crate::caller::{Caller, Credential};
 use crate::console::SearchSecrets;
-use crate::door::Asked;
+use crate::door::Call;
 use crate::secrets::CreateSecret;
 use crate::tests::people::People;
 use crate::tests::world::{World, account, bytes, caller, text, token};
@@ -100,7 +100,7 @@ async fn search_is_charged_for_its_comparisons() {
     let search = async |words: String| {
         let mut record = world.door.open_record(Action::ListSecrets, &world.caller);
         record.work = Arc::new(Work::new(Steps::new(100_000), Instant::now() + Duration::from_hours(1)));
-        let mut asked = Asked::<SearchSecrets>::new(SearchSecretsInput { words: Some(words), ..Default::default() });
+        let mut asked = Call::<SearchSecrets>::new(SearchSecretsInput { words: Some(words), ..Default::default() });
         world.door.read_recorded(&world.caller, &mut asked, &mut record).await.err().map(|error| error.message)
     };
     assert_eq!(search("b".repeat(500)).await, None);

@@ -148,7 +148,17 @@ async fn every_operation_in_a_filter_is_recorded_under_its_name() {
         let people = People::new();
         for name in names.split(' ') {
             let operation = Operation::of_aws(service, name).unwrap();
-            people.world.door.refuse::<()>(operation, &people.ann, ErrorCode::Validation.into()).await.unwrap_err();
+            people
+                .world
+                .door
+                .refuse::<()>(
+                    operation,
+                    crate::use_cases::action_of(operation),
+                    &people.ann,
+                    ErrorCode::Validation.into(),
+                )
+                .await
+                .unwrap_err();
         }
         assert_eq!(found_names(&people, &any_event(names)), names);
     }
