@@ -6,16 +6,16 @@
 //!
 //! Not here: protocols, which are the fronts' own, and the types of answers, which the service declares.
 
-mod absent;
 mod input;
 mod output;
 mod size;
 mod table;
+mod unsupported;
 
-pub use absent::{ABSENT, Absent, AbsentInput, NoneThere, Subject};
 pub use input::{Input, RequestInput, Slot, Structure, Structures};
 pub use output::{Entries, List, Output, Pairs, TellEntry, Told, Value, Writer, filled};
 pub use size::{fitting, size};
 pub use table::{Field, Kind, Message, Operation, Presence, Stream, recorded};
+pub use unsupported::{ABSENT, Absent, AbsentInput, NoneThere, Subject};
 
 include!(concat!(env!("OUT_DIR"), "/api.rs"));

@@ -11,7 +11,7 @@ use serde::{Serialize, Serializer};
 use types::Timestamp;
 
 use crate::record::{Actor, ActorKind, Decided, Kind, Record, Resource, Session, Value};
-use crate::search::Located;
+use crate::search::query::Located;
 
 /// Version of the form.
 const VERSION: &str = "1.11";

@@ -23,60 +23,35 @@
 //! backup    copies the trail to a backup destination, and restores it; gaps lists what a restore has lost
 //! ```
 
-mod archive;
 pub mod backup;
-mod beginnings;
-mod caller;
-mod catalog;
 mod cloudtrail;
-mod commit;
-mod copies;
-mod decode;
-mod encode;
-mod error_names;
-mod event_id;
-mod evictions;
-mod fate;
-mod find;
-mod former;
-mod gaps;
-mod index;
-mod keys;
-mod memory;
-mod node_trail;
-mod packed;
-mod recent;
 mod record;
-mod rescue;
-mod retained;
+mod replication;
 mod retention;
-mod run;
-mod schema;
 mod search;
-mod shares;
 mod store;
 mod trail;
 mod verify;
-mod witness;
+mod write;
 
 #[cfg(test)]
-mod examples;
+mod fixtures;
 #[cfg(test)]
 mod tests;
 
-pub use caller::caller_name;
 pub use cloudtrail::cloudtrail;
-pub use copies::{Contradiction, Parcel};
-pub use error_names::names_error;
-pub use former::FormerTrail;
-pub use gaps::{KNOWN_GAP, MissingRange};
-pub use memory::MemoryTrail;
-pub use node_trail::{NodeTrail, TrailFigures, TrailOptions};
+pub use record::caller::caller_name;
+pub use record::error_names::names_error;
 pub use record::{
     Actor, ActorKind, Decided, Failure, Federation, IN_BATCH, Kind, Record, Resource, Session, SessionIssuer, Value,
 };
-pub use run::Head;
-pub use search::{Attribute, Located, Page, Place, Search};
+pub use replication::copies::{Contradiction, Parcel};
+pub use search::query::{Attribute, Located, Page, Place, Search};
+pub use store::run::Head;
+pub use trail::before_rejoin::FormerTrail;
+pub use trail::memory::MemoryTrail;
+pub use trail::node::{NodeTrail, TrailFigures, TrailOptions};
 pub use trail::{BEGINNING_TIME, Ticket, Trail, TrailFuture, Unavailable};
-pub use verify::Anchor;
-pub use witness::Receipt;
+pub use verify::chain::Anchor;
+pub use verify::gaps::{KNOWN_GAP, MissingRange};
+pub use write::witness::Receipt;

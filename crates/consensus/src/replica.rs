@@ -15,26 +15,30 @@ use storage::{Barrier, Head, LogCodec, SledStateStore, StateStore};
 use tokio::sync::Semaphore;
 use types::{ClusterId, NodeId, Timestamp, limits};
 
-use crate::backup::Remembered;
-use crate::barrier::{self, NoQuorum, ReadIndexRounds};
-use crate::boots::{self, BootRecords};
-use crate::checkpoint::{self, CheckpointError, Checkpoints, Retention};
 use crate::config::{Clock, Custody, Patience, ReplicaConfig, raft_config};
-use crate::data_dir::{Claim, DataDir, DataDirError, DataId, must_be_whole, must_know_level};
-use crate::forward::{self, Forward};
-use crate::level::DataLevel;
-use crate::log::Log;
-use crate::machine::{AccessChanges, Published, Publisher, StateMachine};
-use crate::membership::MembershipError;
-use crate::network::{Network, PeerClient, Peers, Traffic};
-use crate::peer::{EARLY_ANSWERS, PeerService};
-use crate::propose::{InFlight, ProposeError, Receipt};
-use crate::quorum::{self, Quorum};
-use crate::raft_types::{Member, Raft, ServerMetrics};
-use crate::round_trips::{self, RoundTrips};
-use crate::trail::TrailSource;
-use crate::transfer::TransferError;
-use crate::{digests, forget, former, peer_trust, purge, standing, status, trail, upgrade};
+use crate::data_dir::level::DataLevel;
+use crate::data_dir::node_file::{Claim, DataDir, DataDirError, DataId, must_be_whole, must_know_level};
+use crate::data_dir::rollback_detection::{self, BootRecords};
+use crate::maintenance::backup::Remembered;
+use crate::maintenance::{gc, purge, state_digests, upgrade};
+use crate::membership::change::MembershipError;
+use crate::membership::eviction;
+use crate::membership::leader_transfer::TransferError;
+use crate::peer::audit_replication::TrailSource;
+use crate::peer::client::{Network, PeerClient, Peers, Traffic};
+use crate::peer::latency::{self, RoundTrips};
+use crate::peer::server::{EARLY_ANSWERS, PeerService};
+use crate::peer::{audit_replication, trust};
+use crate::raft::checkpoint::{self, CheckpointError, Checkpoints, Retention};
+use crate::raft::log_store::Log;
+use crate::raft::state_machine::{AccessChanges, Published, Publisher, StateMachine};
+use crate::raft::type_config::{Member, Raft, ServerMetrics};
+use crate::read::quorum::{self, Quorum};
+use crate::read::read_index::{self, NoQuorum, ReadIndexRounds};
+use crate::restore::fencing;
+use crate::status;
+use crate::write::forward::{self, Forward};
+use crate::write::propose::{InFlight, ProposeError, Receipt};
 
 /// Time that a node waits to catch up with the cluster before it looks whether it is stopping.
 const CATCH_UP_ATTEMPT: Duration = Duration::from_secs(1);
@@ -173,16 +177,16 @@ impl Replica {
         let Self { inner } = Self::starting(stores, config, retention).await?;
         tasks::spawn(status::log_changes(inner.server.clone()));
         tasks::spawn(checkpoint::run(Arc::downgrade(&inner)));
-        tasks::spawn(standing::run(Arc::downgrade(&inner)));
+        tasks::spawn(eviction::run(Arc::downgrade(&inner)));
         tasks::spawn(purge::run(Arc::downgrade(&inner)));
-        tasks::spawn(forget::run(Arc::downgrade(&inner)));
-        tasks::spawn(boots::run(Arc::downgrade(&inner)));
-        tasks::spawn(round_trips::run(Arc::downgrade(&inner)));
+        tasks::spawn(gc::run(Arc::downgrade(&inner)));
+        tasks::spawn(rollback_detection::run(Arc::downgrade(&inner)));
+        tasks::spawn(latency::run(Arc::downgrade(&inner)));
         tasks::spawn(upgrade::run(Arc::downgrade(&inner)));
-        tasks::spawn(digests::run(Arc::downgrade(&inner), inner.publisher.digests.clone()));
-        tasks::spawn(trail::lead_with_trail(Arc::downgrade(&inner)));
-        tasks::spawn(former::run(Arc::downgrade(&inner)));
-        tasks::spawn(peer_trust::run(Arc::downgrade(&inner)));
+        tasks::spawn(state_digests::run(Arc::downgrade(&inner), inner.publisher.digests.clone()));
+        tasks::spawn(audit_replication::lead_with_trail(Arc::downgrade(&inner)));
+        tasks::spawn(fencing::run(Arc::downgrade(&inner)));
+        tasks::spawn(trust::run(Arc::downgrade(&inner)));
         Ok(Self { inner })
     }
 
@@ -229,7 +233,7 @@ impl Replica {
         let raft = Box::pin(raft).await.map_err(|error| failed(error.to_string()))?;
         // Raft reports its log and its members before it takes the first message.
         raft.with_raft_state(|_| ()).await.map_err(|error| failed(error.to_string()))?;
-        peer_trust::begin(&publisher.current().state, &peers.tls);
+        trust::begin(&publisher.current().state, &peers.tls);
 
         let lived_until = publisher.current().state.time();
         let (rounds, waiting) = ReadIndexRounds::channel();
@@ -275,7 +279,7 @@ impl Replica {
             lived_until,
         });
         tasks::spawn(forward::run(Arc::downgrade(&inner), queue));
-        tasks::spawn(barrier::run_rounds(Arc::downgrade(&inner), waiting));
+        tasks::spawn(read_index::run_rounds(Arc::downgrade(&inner), waiting));
         tasks::spawn(notice_catching_up(Arc::downgrade(&inner)));
         tasks::spawn(quorum::watch(Arc::downgrade(&inner)));
         Ok(Self { inner })

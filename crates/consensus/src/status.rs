@@ -9,13 +9,13 @@ use openraft::async_runtime::watch::WatchReceiver;
 use proto::raft::v1 as pb;
 use types::NodeId;
 
-use crate::digests::HourlyDigest;
-use crate::level::LevelReport;
-use crate::network::{PeerClient, Traffic};
-use crate::raft_types::{LogId, ServerMetrics};
+use crate::data_dir::level::LevelReport;
+use crate::maintenance::state_digests::HourlyDigest;
+use crate::membership::eviction;
+use crate::peer::client::{PeerClient, Traffic};
+use crate::raft::type_config::{LogId, ServerMetrics};
+use crate::raft::wire;
 use crate::replica::{Inner, Replica};
-use crate::standing;
-use crate::wire;
 
 /// Time for a peer to answer a cluster command that does no work.
 pub(crate) const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
@@ -223,7 +223,7 @@ impl Inner {
             Ok(Err(status)) => {
                 self.peers.heard(&status);
                 Err(match status.code() {
-                    _ if standing::says_removed(&status) => PeerError::RemovedHere(id),
+                    _ if eviction::says_removed(&status) => PeerError::RemovedHere(id),
                     tonic::Code::Unavailable => PeerError::NoAnswer(id),
                     // The connection broke under the request. An answer of the peer has no source.
                     tonic::Code::Unknown | tonic::Code::Cancelled if std::error::Error::source(&status).is_some() => {

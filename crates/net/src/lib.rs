@@ -11,37 +11,27 @@
 //! What a caller may do is not decided here: a request carries its [`ConnectionInfo`], and `service` and
 //! `consensus` judge it. Bodies are bounded by the fronts that read them.
 
-mod ask;
+mod client_cert;
 pub mod connect;
-mod current;
 pub mod exchange;
-mod expiry;
-mod farewell;
-mod fetch;
-mod handler;
+mod http_client;
 pub mod identity;
-mod peering;
+mod peer_tls;
 pub mod pki;
-mod plain_http;
-mod proxy;
-mod refused;
-mod seen;
 pub mod serve;
-mod thumbprints;
+mod server_cert_error;
+mod swappable;
 pub mod tls;
-mod together;
-mod unsent;
-mod wrong_server;
 
-pub use ask::{Answered, Route, ask, ask_via};
-pub use fetch::{Asked, FetchError, Posted, Trust, connect_tls, fetch, post};
-pub use handler::{Answering, Handler};
+pub use client_cert::rejected::Lately;
+pub use http_client::buffered::{Asked, FetchError, Posted, Trust, connect_tls, fetch, post};
+pub use http_client::proxy::Proxies;
+pub use http_client::streaming::{Answered, Route, ask, ask_via};
 pub use identity::{ClientIdentity, PeerIdentity};
-pub use proxy::Proxies;
-pub use refused::Lately;
+pub use serve::backpressure::{AnswerBytes, Endless, Leisure};
+pub use serve::handler::{Answering, Handler};
 pub use serve::{
     ConnectionInfo, Leaving, ListenerLimits, ListenerStats, ServeHandle, serve, serve_peers, serve_plaintext,
     serve_until_retired,
 };
-pub use unsent::{AnswerBytes, Endless, Leisure};
-pub use wrong_server::WrongServer;
+pub use server_cert_error::WrongServer;

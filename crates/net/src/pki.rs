@@ -20,9 +20,9 @@ use types::{ClusterId, NodeId};
 use x509_parser::prelude::{FromDer, GeneralName, X509Certificate};
 use zeroize::Zeroizing;
 
-use crate::expiry::validity;
+use crate::client_cert::expiry::validity;
 use crate::identity::{ClientIdentity, IdentityError, PeerIdentity};
-use crate::peering::{self, KeyDigest};
+use crate::peer_tls::{self, KeyDigest};
 
 const DAY: Duration = Duration::from_secs(86_400);
 /// Validity of a certificate authority.
@@ -209,7 +209,7 @@ pub fn may_sign_clients(pem: &str) -> bool {
 
 /// SHA-256 of the public key of the first certificate in `pem`, by which peers pin it; `None` if it cannot be read.
 pub fn key_digest(pem: &str) -> Option<KeyDigest> {
-    peering::key_digest(&decode_first(pem).ok()?)
+    peer_tls::key_digest(&decode_first(pem).ok()?)
 }
 
 /// Returns the SHA-256 fingerprint, in hexadecimal, and the subject of each readable certificate in `pem`.

@@ -29,15 +29,15 @@ use tokio::sync::watch;
 use types::ClusterId;
 use types::pem::{self, PemError};
 
-use crate::current::Current;
-use crate::expiry::{SessionEnd, Sessions};
+use crate::client_cert::expiry::{SessionEnd, Sessions};
+use crate::client_cert::rejected::{client_of, nearest_valid};
+use crate::http_client::thumbprints::ByThumbprint;
 use crate::identity::IdentityError;
-use crate::peering::Peering;
+use crate::peer_tls::Peering;
 use crate::pki::PrivateKeyPem;
-use crate::refused::{client_of, nearest_valid};
-use crate::thumbprints::ByThumbprint;
+use crate::swappable::Current;
 
-pub use crate::peering::{KeyDigest, PeerDialer, Pins, verify_node_signature};
+pub use crate::peer_tls::{KeyDigest, PeerDialer, Pins, verify_node_signature};
 
 pub(crate) const H2: &[u8] = b"h2";
 pub(crate) const HTTP_1_1: &[u8] = b"http/1.1";

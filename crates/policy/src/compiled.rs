@@ -6,16 +6,16 @@
 //! statements attached.
 
 mod action;
+mod budget;
 mod condition;
-mod effort;
-mod hint;
+mod prefilter;
 mod principal;
 mod resource;
 
 pub(crate) use action::{ActionSet, RequestAction};
+pub(crate) use budget::{Cost, Effort};
 pub(crate) use condition::CompiledCondition;
-pub(crate) use effort::{Cost, Effort};
-pub(crate) use hint::{Hint, Traits};
+pub(crate) use prefilter::{Hint, Traits};
 pub(crate) use principal::{CompiledPrincipals, Strength};
 pub(crate) use resource::{RequestResource, ResourceSet};
 

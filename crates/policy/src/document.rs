@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use crate::compiled::{Compiled, CompiledStatement};
 use crate::condition::Condition;
-use crate::grammar::{self, Malformed};
+use crate::parser::{self, Malformed};
 use crate::pattern::{ActionPattern, ResourcePattern};
 use crate::principal::PrincipalPattern;
 
@@ -53,7 +53,7 @@ impl Policy {
     /// # Errors
     /// What is wrong with the document, and where.
     pub fn parse(text: &str, kind: Kind) -> Result<Self, Malformed> {
-        grammar::parse(text, kind)
+        parser::parse(text, kind)
     }
 
     /// The version of the language.

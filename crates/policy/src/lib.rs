@@ -12,7 +12,7 @@
 #![warn(missing_docs, clippy::float_arithmetic, clippy::iter_over_hash_type)]
 #![cfg_attr(not(test), warn(clippy::indexing_slicing))]
 
-mod access;
+mod access_analysis;
 mod action;
 mod arn;
 mod compiled;
@@ -22,12 +22,12 @@ mod decision;
 mod document;
 mod evaluate;
 mod explain;
-mod grammar;
 mod layers;
 mod lint;
+mod parser;
 mod pattern;
 mod principal;
-mod public;
+mod public_access;
 mod replica;
 mod scope;
 mod simulate;
@@ -37,7 +37,7 @@ mod topic;
 mod value;
 mod web_identity;
 
-pub use access::{Access, access};
+pub use access_analysis::{Access, access};
 pub use action::{Action, Tier};
 pub use condition::{Condition, Family, Operator, Order, Quantifier};
 pub use context::Context;
@@ -45,9 +45,9 @@ pub use decision::{Cause, Decision, Layer, Outcome};
 pub use document::{Actions, Effect, Kind, Policy, Position, Principals, Resources, Span, Statement, Version};
 pub use evaluate::{Weighed, evaluate, weigh};
 pub use explain::{Explanation, Matched, NearMiss, explain};
-pub use grammar::{Malformed, replace_principals};
 pub use layers::{Layers, Named, ResourceLayer, Rule};
 pub use lint::{Lint, Severity, has_resource, lint};
+pub use parser::{Malformed, replace_principals};
 pub use pattern::{ActionPattern, ResourcePattern};
 pub use principal::PrincipalPattern;
 pub use scope::Scope;

@@ -2,13 +2,13 @@
 //!
 //! Nothing of this changes a decision. The severities are those of IAM Access Analyzer's policy validation.
 
-mod keys;
-mod known;
+mod catalog;
+mod condition_keys;
 
 use std::collections::BTreeSet;
 
-pub use known::has_resource;
-pub(crate) use known::is_service_namespace;
+pub use catalog::has_resource;
+pub(crate) use catalog::is_service_namespace;
 use serde::Serialize;
 
 use crate::compiled::{ActionSet, RequestAction};
@@ -16,7 +16,7 @@ use crate::condition::{Condition, Family, Operator, Quantifier};
 use crate::document::{Actions, Effect, Kind, Policy, Position, Principals, Resources, Statement, Version};
 use crate::pattern::{ActionPattern, ResourcePattern};
 use crate::principal::PrincipalPattern;
-use crate::public::is_public;
+use crate::public_access::is_public;
 use crate::web_identity::{open_github_trust, open_issuers};
 
 /// One finding.
@@ -110,7 +110,7 @@ fn about_actions(findings: &mut Findings, statement: &Statement, kind: Kind) {
     if !allows || is_not || !is_on_everything(statement) || !statement.conditions.is_empty() || kind == Kind::Resource {
         return;
     }
-    let escalating = known::ESCALATING.iter().copied();
+    let escalating = catalog::ESCALATING.iter().copied();
     if patterns.iter().any(|pattern| pattern.service.is_none()) {
         findings.add(SecurityWarning, "ALLOWS_EVERYTHING", "It allows every action on every resource.");
     } else if let Some(pattern) = patterns.iter().find(|pattern| pattern.name == "*") {
@@ -124,12 +124,12 @@ fn about_actions(findings: &mut Findings, statement: &Statement, kind: Kind) {
 
 fn about_action(findings: &mut Findings, pattern: &ActionPattern, kind: Kind) {
     let service = pattern.service.as_deref();
-    if let Some(names) = service.and_then(known::actions)
+    if let Some(names) = service.and_then(catalog::actions)
         && !names.iter().any(|name| means(pattern, &format!("{}:{name}", service.unwrap_or_default())))
     {
         findings.add(Error, "UNKNOWN_ACTION", format!("There is no action {}.", shown(pattern)));
     }
-    if let Some(service) = service.filter(|service| kind != Kind::Trust && !known::is_service(service)) {
+    if let Some(service) = service.filter(|service| kind != Kind::Trust && !catalog::is_service(service)) {
         about_service(findings, service, pattern);
     }
     if kind == Kind::Trust && service.is_some_and(|service| service != "sts") {
@@ -139,7 +139,7 @@ fn about_action(findings: &mut Findings, pattern: &ActionPattern, kind: Kind) {
 }
 
 fn about_service(findings: &mut Findings, service: &str, pattern: &ActionPattern) {
-    if known::resembles_secrets_manager(service) {
+    if catalog::resembles_secrets_manager(service) {
         let message = format!("There is no service {service}. Secrets Manager is called secretsmanager.");
         findings.add(Error, "UNKNOWN_SERVICE", message);
     } else {
@@ -159,7 +159,7 @@ fn about_resources(findings: &mut Findings, statement: &Statement) {
     }
     if let (Actions::Are(actions), false) = (&statement.actions, patterns.iter().any(|pattern| pattern.text == "*")) {
         let listing = |action: &&ActionPattern| {
-            known::WITHOUT_RESOURCE.iter().any(|name| shown(action).eq_ignore_ascii_case(name))
+            catalog::WITHOUT_RESOURCE.iter().any(|name| shown(action).eq_ignore_ascii_case(name))
         };
         for action in actions.iter().filter(listing) {
             let message = format!("{} has no resources: it needs a statement whose Resource is *.", shown(action));
@@ -252,7 +252,7 @@ fn about_never_present_keys(
     let Some(compiled) = policy.compiled.statements().get(number) else { return };
     let severity = if statement.effect == Effect::Deny { SecurityWarning } else { Warning };
     for key in compiled.context_keys().collect::<BTreeSet<_>>() {
-        if let Some(reason) = keys::why_absent(key, statement, kind) {
+        if let Some(reason) = condition_keys::why_absent(key, statement, kind) {
             findings.add(severity, "CONDITION_KEY_NEVER_PRESENT", format!("{key} is never present: {reason}."));
         }
     }
@@ -320,7 +320,7 @@ fn about_absent_keys(findings: &mut Findings, statement: &Statement, condition: 
     if operator.quantifier == Some(Quantifier::ForAllValues) {
         let message = format!("ForAllValues also holds where {key} is absent. Add \"Null\": {{\"{key}\": \"false\"}}.");
         findings.add(SecurityWarning, "FOR_ALL_VALUES_WITHOUT_NULL", message);
-    } else if operator.negated && operator.quantifier.is_none() && !known::is_always_there(key) {
+    } else if operator.negated && operator.quantifier.is_none() && !catalog::is_always_there(key) {
         let message = format!("{operator} also holds where {key} is absent. Add \"Null\": {{\"{key}\": \"false\"}}.");
         findings.add(Suggestion, "NEGATED_OPERATOR_WITHOUT_NULL", message);
     }
@@ -351,26 +351,26 @@ fn about_values(findings: &mut Findings, condition: &Condition) {
 
 fn about_keys(findings: &mut Findings, statement: &Statement, condition: &Condition) {
     let Condition { operator: Operator { family, quantifier, .. }, key, .. } = condition;
-    let has_many = known::has_many_values(key);
+    let has_many = catalog::has_many_values(key);
     if has_many && quantifier.is_none() && *family != Family::Null {
         let message = format!("{key} has several values. Say ForAnyValue or ForAllValues.");
         findings.add(Warning, "MULTIVALUED_KEY_WITHOUT_SET_OPERATOR", message);
     }
-    if !has_many && quantifier.is_some() && known::is_always_there(key) {
+    if !has_many && quantifier.is_some() && catalog::is_always_there(key) {
         let message = format!("{key} has one value, so that it needs neither ForAnyValue nor ForAllValues.");
         findings.add(Suggestion, "SET_OPERATOR_WITH_SINGLE_VALUED_KEY", message);
     }
-    let Some(name) = known::own_key(key) else { return };
-    if !known::is_secrets_manager_key(name) {
+    let Some(name) = catalog::own_key(key) else { return };
+    if !catalog::is_secrets_manager_key(name) {
         findings.add(Error, "UNKNOWN_CONDITION_KEY", format!("There is no condition key {key}."));
         return;
     }
     let Actions::Are(patterns) = &statement.actions else { return };
-    let all = known::actions("secretsmanager").unwrap_or_default();
+    let all = catalog::actions("secretsmanager").unwrap_or_default();
     let mut meant =
         all.iter().filter(|action| patterns.iter().any(|pattern| means(pattern, &format!("secretsmanager:{action}"))));
     let is_own = patterns.iter().all(|pattern| pattern.service.as_deref() == Some("secretsmanager"));
-    if is_own && !meant.any(|action| known::action_has_key(action, name)) {
+    if is_own && !meant.any(|action| catalog::action_has_key(action, name)) {
         let message = format!("No request of these actions has {key}.");
         findings.add(Warning, "CONDITION_KEY_NOT_OF_ACTION", message);
     }

@@ -9,7 +9,7 @@ use crate::document::{Actions, Effect, Policy, Principals, Statement};
 use crate::evaluate::weigh;
 use crate::layers::{Layers, Named, ResourceLayer, Rule};
 use crate::principal::PrincipalPattern;
-use crate::public::is_public;
+use crate::public_access::is_public;
 use crate::subject::{Subject, SubjectKind};
 use crate::web_identity::{covers, is_listed};
 use crate::{Action, ActionPattern};

@@ -8,13 +8,13 @@ pub use tonic;
 
 mod codec;
 mod error;
-mod lists;
+mod list_limits;
 mod method;
+mod sensitive;
 mod time;
-mod wipe;
 
 pub use error::{WireError, from_wire_error, to_wire_error};
-pub use lists::must_be_bounded;
+pub use list_limits::must_be_bounded;
 pub use method::Method;
 pub use time::{from_wire_time, to_wire_time};
 

@@ -16,11 +16,11 @@
 #![warn(missing_docs, clippy::iter_over_hash_type, clippy::float_arithmetic, clippy::indexing_slicing)]
 
 mod cron;
-mod plan;
-mod port;
+mod planner;
+mod rotator;
 mod schedule;
 
 pub use cron::{InvalidTimetable, Timetable};
-pub use plan::{Bounds, Entry, Planner, Progress, Retries, Task, Turn};
-pub use port::{Answering, Failure, Invocation, Rotator, Step, Store, Which};
+pub use planner::{Bounds, Entry, Planner, Progress, Retries, Task, Turn};
+pub use rotator::{Answering, Failure, Invocation, Rotator, Step, Store, Which};
 pub use schedule::{Invalid, Schedule, Window};

@@ -6,11 +6,11 @@
 //! Each step may come again at any time, also after another one has done half of it, so each begins by looking at what
 //! the database says, and always puts the value of the same version in place.
 
-mod login;
-mod member;
+mod endpoint;
 mod mongodb;
 mod mysql;
 mod postgres;
+mod secret_value;
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -22,18 +22,18 @@ use rotation::{Answering, Failure, Invocation, Rotator, Step, Store, Which};
 use types::{Plaintext, TlsMode};
 
 use crate::STATEMENT_LIMIT;
+use crate::allowlist::{CLONE_SUFFIX, Granted};
 use crate::config::{Config, Database, Invalid, Kind};
-use crate::reach::{CLONE_SUFFIX, Granted};
+use crate::connection::WRONG_HOST;
 use crate::tls::{Authorities, Tls};
-use crate::wire::WRONG_HOST;
-use login::Login;
-use member::{MOST_MEMBERS, Member};
+use endpoint::{MOST_MEMBERS, Member};
+use secret_value::Login;
 
 use mongodb::MongoDb;
 use mysql::MySql;
 use postgres::Postgres;
 
-pub(crate) use mysql::login as mysql_login;
+pub(crate) use mysql::handshake as mysql_login;
 
 /// Characters of a new password, as of AWS's functions.
 const PASSWORD_CHARS: usize = 32;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use http::Uri;
 use types::{TlsMode, limits};
 
-use crate::reach::Granted;
+use crate::allowlist::Granted;
 
 /// A rotator as it was registered.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -11,10 +11,10 @@ use rotation::{Answering, Failure, Invocation, Rotator, Step, Store};
 use tonic::Status;
 use tonic::transport::{Channel, Endpoint};
 
-use crate::callees::Callees;
 use crate::config::{Invalid, parse_url};
+use crate::connection::{self, Roots};
+use crate::egress::Callees;
 use crate::lambda::rotation_token;
-use crate::wire::{self, Roots};
 
 /// A service at its URL.
 #[derive(Debug)]
@@ -35,7 +35,7 @@ impl Service {
         let endpoint = Endpoint::from(dialled).origin(url.clone());
         let channel = endpoint.connect_with_connector_lazy(tower::service_fn(move |_: Uri| {
             let (url, tls, callees) = (dialling.clone(), tls.clone(), callees.clone());
-            async move { wire::connect(&url, &tls, &*callees).await.map(TokioIo::new).map_err(io::Error::other) }
+            async move { connection::connect(&url, &tls, &*callees).await.map(TokioIo::new).map_err(io::Error::other) }
         }));
         Ok(Self { url, channel })
     }

@@ -20,9 +20,9 @@ use rustls::ClientConfig;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use crate::callees::Callees;
 use crate::config::{Invalid, parse_url};
-use crate::wire::{self, Roots};
+use crate::connection::{self, Roots};
+use crate::egress::Callees;
 
 /// The path at which the emulator takes its calls.
 const EMULATOR_PATH: &str = "/2015-03-31/functions/function/invocations";
@@ -74,9 +74,10 @@ impl Function {
 
     async fn send(&self, event: &Value, header: Option<(&str, &str)>) -> Result<Answer, Failure> {
         let unreachable = |error: &dyn std::error::Error| {
-            Failure::new(format_args!("the function cannot be reached at {}: {}", self.url, wire::reason(error)))
+            Failure::new(format_args!("the function cannot be reached at {}: {}", self.url, connection::reason(error)))
         };
-        let socket = wire::connect(&self.url, &self.tls, &*self.callees).await.map_err(|error| unreachable(&error))?;
+        let socket =
+            connection::connect(&self.url, &self.tls, &*self.callees).await.map_err(|error| unreachable(&error))?;
         // One connection for each call: they are rare, and a step may take minutes.
         let (mut sender, connection) =
             hyper::client::conn::http1::handshake(TokioIo::new(socket)).await.map_err(|error| unreachable(&error))?;

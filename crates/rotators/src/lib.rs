@@ -24,32 +24,32 @@
 
 #![warn(missing_docs)]
 
-mod bounded;
+mod allowlist;
 mod built_in;
-mod callees;
-mod child;
 mod config;
+mod connection;
+mod egress;
 mod grpc;
-mod heard;
 mod lambda;
-mod reach;
+mod limiter;
 mod relay;
+mod subprocess;
 mod tls;
-mod wire;
+mod tracked_stream;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use rotation::Rotator;
 
-use bounded::Bounded;
-use callees::Anybody;
-use child::Isolated;
-use wire::Roots;
+use connection::Roots;
+use egress::Anybody;
+use limiter::Bounded;
+use subprocess::Isolated;
 
-pub use callees::{Callees, Choosing};
-pub use child::{Helper, helper_main};
 pub use config::{Config, Database, Invalid, Kind, Reach};
+pub use egress::{Callees, Choosing};
+pub use subprocess::{Helper, helper_main};
 
 /// Time after which a database ends a session without traffic.
 pub const SESSION_IDLE_LIMIT: Duration = Duration::from_secs(2);

@@ -25,9 +25,9 @@ use zeroize::Zeroizing;
 
 use crate::SESSION_IDLE_LIMIT;
 use crate::built_in::mysql_login;
-use crate::heard::Heard;
+use crate::connection::{ANSWER_BYTES, CONNECT_TIMEOUT, Socket, metered};
 use crate::tls::{Acquaintance, Tls};
-use crate::wire::{ANSWER_BYTES, CONNECT_TIMEOUT, Socket, metered};
+use crate::tracked_stream::Heard;
 
 /// Connections of one session: one for statements, the others watch the server.
 const MOST_CONNECTIONS: usize = 8;
@@ -215,7 +215,7 @@ async fn serve(listener: UnixListener, first: Box<dyn Socket>, way: Way, gate: G
             // Dropping the driver's end tells it that there is no server.
             Err(error) => {
                 let mut refusal = findings.refusal.lock().unwrap_or_else(PoisonError::into_inner);
-                refusal.get_or_insert_with(|| (error.kind(), crate::wire::reason(&error)));
+                refusal.get_or_insert_with(|| (error.kind(), crate::connection::reason(&error)));
             }
         }
     }

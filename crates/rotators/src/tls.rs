@@ -16,7 +16,7 @@ use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, Error, Signa
 use types::TlsMode;
 
 use crate::config::Invalid;
-use crate::wire::{Roots, provider};
+use crate::connection::{Roots, provider};
 
 /// The authorities of databases' certificates. Those of the system are read when a certificate is first looked at.
 #[derive(Clone, Debug)]

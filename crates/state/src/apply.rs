@@ -8,25 +8,25 @@ use std::sync::Arc;
 use subtle::ConstantTimeEq;
 use types::{ApiError, ErrorCode, Namespace, Principal, SecretArn, StagingLabel, Timestamp, VersionId};
 
+use crate::cluster::quotas::Quota;
 use crate::command::{
     Bootstrap, By, Command, CreateSecret, DeleteMode, DeleteSecret, Envelope, Proposal, Purge, PutSecretValue,
     RestoreSecret, TagResource, UntagResource, UpdateSecret, UpdateSecretVersionStage,
 };
-use crate::identity::{AccessKey, Binding, CertificateName, Cluster, Holder, Owner};
-use crate::keys::{EncryptionKey, KeyManager, KeyState, rewrap_labelled};
-use crate::labels::{self, Labels};
+use crate::iam::{AccessKey, Binding, CertificateName, Cluster, Holder, Owner};
+use crate::kms::{EncryptionKey, KeyManager, KeyState, rewrap_labelled};
 use crate::outcome::{Applied, Outcome, Refusal};
-use crate::proposals::ProposalResult;
-use crate::quotas::Quota;
+use crate::proposal_results::ProposalResult;
 use crate::refusals::{
     label_quota, marked_for_deletion, name_exists, name_scheduled_for_deletion, secret_quota, tag_quota, token_in_use,
 };
-use crate::rotation::{self, Rotation};
-use crate::secret::{Deletion, SealedValue, Secret, SecretUid, Version, VersionEntry};
-use crate::stages;
+use crate::rotation::config::{self, Rotation};
+use crate::secrets::labels::{self, Labels};
+use crate::secrets::secret::{Deletion, SealedValue, Secret, SecretUid, Version, VersionEntry};
+use crate::secrets::update_stage;
+use crate::secrets::version_quota::make_room;
+use crate::secrets::versions::Versions;
 use crate::state::State;
-use crate::version_room::make_room;
-use crate::versions::Versions;
 
 impl State {
     /// Applies the command at log index `index`, once: a proposal that is remembered answers as it did before.
@@ -238,7 +238,7 @@ impl State {
         if *principal == Principal::System && !self.is_finishing(secret, command.move_to.as_ref()) {
             return Err(Refusal::Conflict);
         }
-        let labels = stages::updated(secret, command)?;
+        let labels = update_stage::updated(secret, command)?;
         self.must_have_no_more_labels(secret, &labels)?;
         let next = Secret { labels, ..secret.as_ref().clone() };
         Ok(self.change_unless_same(next))
@@ -325,7 +325,7 @@ impl State {
     pub(crate) fn change(&mut self, mut next: Secret) {
         next.last_changed = self.time.max(next.last_changed.next());
         if let Some(before) = self.secrets.get(&next.uid) {
-            rotation::follow(before, &mut next, self.stamped);
+            config::follow(before, &mut next, self.stamped);
             // Most secrets were never rotated, and a put counts its references.
             if before.rotation.is_some() {
                 let before = before.clone();

@@ -8,37 +8,37 @@ use types::{
     Tag, Timestamp, VersionId,
 };
 
-use crate::account::{ChangeAccount, PurgeAccount};
-use crate::authority::{DropAuthority, SetAuthorities};
-use crate::backups::{NoteBackup, SetBackupSchedule};
-use crate::boot::{MarkReverted, RegisterBoot};
-use crate::certificate::{ChangeClientAuthority, NoteCertificates};
-use crate::forget::Forget;
-use crate::founding::Resume;
-use crate::history::BeginHistory;
-use crate::identity::{ChangeIdentity, KeysUsed};
-use crate::keyring::{Reseal, SetKeyring};
-use crate::keys::{
+use crate::cloudwatch::{
+    CountRecords, EditAlarms, NoteDeliveries, Publish, PutMetricFilter, PutPoints, PutTopic, TidyMonitoring,
+};
+use crate::cluster::audit_anchors::AnchorTrail;
+use crate::cluster::backup_schedule::{NoteBackup, SetBackupSchedule};
+use crate::cluster::boots::{MarkReverted, RegisterBoot};
+use crate::cluster::certificate_authority::{DropAuthority, SetAuthorities};
+use crate::cluster::certificates::{ChangeClientAuthority, NoteCertificates};
+use crate::cluster::keyring::{Reseal, SetKeyring};
+use crate::cluster::level::{Level, SetLevel};
+use crate::cluster::quotas::SetQuota;
+use crate::gc::Forget;
+use crate::iam::account::{ChangeAccount, PurgeAccount};
+use crate::iam::sign_in::{EndSession, NotePassword, PutLoginProfile};
+use crate::iam::{ChangeIdentity, KeysUsed};
+use crate::kms::{
     ChangeKey, CreateAlias, CreateKey, DeleteAlias, PurgeKeys, RewrapDataKeys, UpdateAlias, Uses, UsesKeys,
     VersionWraps, WrapForReplica,
 };
-use crate::level::{Level, SetLevel};
-use crate::monitoring::{
-    CountRecords, EditAlarms, NoteDeliveries, Publish, PutMetricFilter, PutPoints, PutTopic, TidyMonitoring,
-};
 use crate::outcome::Outcome;
-use crate::quotas::SetQuota;
-use crate::replication::{
+use crate::restore::epoch::Resume;
+use crate::rotation::config::{CancelRotateSecret, RotateSecret};
+use crate::rotation::job::ChangeRotation;
+use crate::rotation::rotator::{CreateRotator, DeleteRotator};
+use crate::secrets::change_history::BeginHistory;
+use crate::secrets::replication::{
     AddReplicas, RemoveRegionsFromReplication, ReplicateSecretToRegions, StopReplicationToReplica,
 };
-use crate::resource_policy::{DeleteResourcePolicy, PutResourcePolicy};
-use crate::rotation::{CancelRotateSecret, RotateSecret};
-use crate::rotation_job::ChangeRotation;
-use crate::rotator::{CreateRotator, DeleteRotator};
-use crate::secret::{KmsKeyId, SealedValue, SecretUid};
-use crate::sign_in::{EndSession, NotePassword, PutLoginProfile};
+use crate::secrets::resource_policy::{DeleteResourcePolicy, PutResourcePolicy};
+use crate::secrets::secret::{KmsKeyId, SealedValue, SecretUid};
 use crate::state::State;
-use crate::trail::AnchorTrail;
 
 /// A command on its way to the log, with the circumstances of its decision.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -6,9 +6,9 @@ use std::collections::BTreeSet;
 
 use types::StagingLabel;
 
-use crate::record::{RecordKey, RecordKind};
-use crate::secret::{Secret, SecretUid};
+use crate::secrets::secret::{Secret, SecretUid};
 use crate::state::State;
+use crate::store::record::{RecordKey, RecordKind};
 
 /// An invariant that does not hold, and the record where that shows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

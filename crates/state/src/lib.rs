@@ -57,95 +57,24 @@ macro_rules! drawn_id {
     };
 }
 
-mod account;
 mod apply;
-mod arns;
-mod authority;
-mod backups;
-mod boot;
-mod builder;
-mod certificate;
-mod change;
+mod cloudwatch;
+mod cluster;
 mod command;
-mod copy;
-mod credential;
-mod date_order;
-mod ended;
-mod facts;
-mod forget;
-mod founding;
-mod history;
-mod identity;
-mod index_builder;
+mod gc;
+mod iam;
 mod invariants;
-mod keyring;
-mod keys;
-mod labels;
-mod level;
-mod lists;
-mod monitoring;
+mod kms;
 mod outcome;
-mod past;
-mod proposals;
-mod quotas;
-mod record;
+mod proposal_results;
 mod refusals;
-mod replication;
-mod resource_policy;
+mod restore;
 mod rotation;
-mod rotation_job;
-mod rotator;
-mod secret;
-mod sign_in;
-mod stages;
+mod secrets;
 mod state;
-mod table;
-mod tags;
-mod touch;
-mod trail;
-mod version_room;
-mod versions;
+mod store;
 
-pub use account::{Account, AccountChange, AccountState, ChangeAccount, NewAccount, PurgeAccount};
-pub use authority::{Authority, AuthorityRole, DropAuthority, FormerAuthority, NewAuthority, SetAuthorities};
-pub use backups::{
-    BackupFailure, BackupProgress, BackupSchedule, BackupTerms, KeptBackups, MadeBackup, NoteBackup, SetBackupSchedule,
-};
-pub use boot::{Boot, Boots, DataId, MarkReverted, NodeBoot, RegisterBoot};
-pub use builder::{StateBuilder, UnexpectedRecord};
-pub use certificate::{
-    CertificateNote, ChangeClientAuthority, ClientAuthorities, EndingClient, NodeCertificates, NoteCertificates,
-};
-pub use change::Change;
-pub use command::{
-    Access, Bootstrap, Command, CreateSecret, DeleteMode, DeleteSecret, Envelope, Proposal, Purge, PutSecretValue,
-    RestoreSecret, TagResource, Touch, UntagResource, UpdateSecret, UpdateSecretVersionStage,
-};
-pub use credential::{CredentialKind, Parent, Revocation};
-pub use date_order::{DateOrder, DateOrdering, DatedPlace, SecretDate};
-pub use ended::Ended;
-pub use forget::Forget;
-pub use founding::{Ancestor, FormerMember, Found, Founding, Lineage, Resume};
-pub use history::{BeginHistory, GoneSecret, History};
-pub use identity::RevokedCredential;
-pub use identity::{
-    AccessKey, Binding, BuiltInPolicy, CertificateName, ChangeIdentity, Cluster, Document, Group, HeldPolicy, Holder,
-    IdentityApplied, IdentityChange, IdentityRefusal, InlinePolicy, KeyUse, KeysUsed, LastUse, ManagedPolicy,
-    NewBinding, NewGroup, NewPolicy, NewRole, NewUser, Owner, Permissions, PolicyRef, PolicyVersion, PrincipalPolicies,
-    Role, User,
-};
-pub use identity::{EnabledFor, MfaChange, MfaDevice, NewMfaDevice, OidcProvider, ProviderFacts, TokenReview};
-pub use invariants::BrokenInvariant;
-pub use keyring::{Keyring, Reseal, Resealed, SealedKey, SetKeyring};
-pub use keys::{
-    Alias, ChangeKey, CreateAlias, CreateKey, DeleteAlias, DestroyedKey, EncryptionKey, EndedGrant, Grant,
-    GrantConstraints, GrantId, GrantOperation, GrantTerms, GrantUse, KeyChange, KeyManager, KeyRefusal, KeyRotation,
-    KeyState, KeyVersion, MaterialRotation, NewGrant, PurgeKeys, RegionWrap, RegionWraps, ReplicaWrap, Rewrap,
-    RewrapDataKeys, RewrapJob, RotateKey, RotationKind, UpdateAlias, UsedWrap, VersionWrap, VersionWraps,
-    WrapForReplica,
-};
-pub use level::{Level, Levels, SetLevel, UnknownLevel, Upgrade};
-pub use monitoring::{
+pub use cloudwatch::{
     Alarm, AlarmChange, AlarmEdit, AlarmEvent, AlarmEventKind, AlarmState, AlarmStatus, AlarmTerms, Comparison,
     CountRecords, CountedCalls, Datum, Delivery, Dimension, EditAlarms, FilterTerms, MessageAttribute, Meter, Metric,
     MetricFilter, MetricWatch, MissingData, Monitoring, NewAlarm, NewAlarmState, NoteDeliveries, Notice, NoticeText,
@@ -153,24 +82,67 @@ pub use monitoring::{
     Subscription, TidyMonitoring, Topic, TopicTerms, Trial, Usage, UsageAmounts, UsageGroup, UsageRow, Watched,
     WeightedValue,
 };
-pub use outcome::{Applied, Outcome, Refusal};
-pub use past::PastRotations;
-pub use proposals::{ProposalResult, Proposals};
-pub use quotas::{Quota, Quotas, SetQuota};
-pub use record::{Counters, Record, RecordKey, RecordKind, SecretRecord, VersionPart};
-pub use replication::{
-    AddReplicas, RegionStatus, RemoveRegionsFromReplication, Replica, ReplicaRegion, ReplicaStatus,
-    ReplicateSecretToRegions, StopReplicationToReplica,
+pub use cluster::audit_anchors::{AnchorTrail, TrailAnchor, TrailAnchors};
+pub use cluster::backup_schedule::{
+    BackupFailure, BackupProgress, BackupSchedule, BackupTerms, KeptBackups, MadeBackup, NoteBackup, SetBackupSchedule,
 };
-pub use resource_policy::{DeleteResourcePolicy, PutResourcePolicy, ResourcePolicy};
-pub use rotation::{CancelRotateSecret, RotateSecret, Rotation, RotationRules, RotationSchedule};
-pub use rotation_job::{
+pub use cluster::boots::{Boot, Boots, DataId, MarkReverted, NodeBoot, RegisterBoot};
+pub use cluster::certificate_authority::{
+    Authority, AuthorityRole, DropAuthority, FormerAuthority, NewAuthority, SetAuthorities,
+};
+pub use cluster::certificates::{
+    CertificateNote, ChangeClientAuthority, ClientAuthorities, EndingClient, NodeCertificates, NoteCertificates,
+};
+pub use cluster::keyring::{Keyring, Reseal, Resealed, SealedKey, SetKeyring};
+pub use cluster::level::{Level, Levels, SetLevel, UnknownLevel, Upgrade};
+pub use cluster::quotas::{Quota, Quotas, SetQuota};
+pub use command::{
+    Access, Bootstrap, Command, CreateSecret, DeleteMode, DeleteSecret, Envelope, Proposal, Purge, PutSecretValue,
+    RestoreSecret, TagResource, Touch, UntagResource, UpdateSecret, UpdateSecretVersionStage,
+};
+pub use gc::Forget;
+pub use iam::RevokedCredential;
+pub use iam::account::{Account, AccountChange, AccountState, ChangeAccount, NewAccount, PurgeAccount};
+pub use iam::credential::{CredentialKind, Parent, Revocation};
+pub use iam::sign_in::{EndSession, EndedSession, LoginProfile, NotePassword, Password, PutLoginProfile};
+pub use iam::{
+    AccessKey, Binding, BuiltInPolicy, CertificateName, ChangeIdentity, Cluster, Document, Group, HeldPolicy, Holder,
+    IdentityApplied, IdentityChange, IdentityRefusal, InlinePolicy, KeyUse, KeysUsed, LastUse, ManagedPolicy,
+    NewBinding, NewGroup, NewPolicy, NewRole, NewUser, Owner, Permissions, PolicyRef, PolicyVersion, PrincipalPolicies,
+    Role, User,
+};
+pub use iam::{EnabledFor, MfaChange, MfaDevice, NewMfaDevice, OidcProvider, ProviderFacts, TokenReview};
+pub use invariants::BrokenInvariant;
+pub use kms::{
+    Alias, ChangeKey, CreateAlias, CreateKey, DeleteAlias, DestroyedKey, EncryptionKey, EndedGrant, Grant,
+    GrantConstraints, GrantId, GrantOperation, GrantTerms, GrantUse, KeyChange, KeyManager, KeyRefusal, KeyRotation,
+    KeyState, KeyVersion, MaterialRotation, NewGrant, PurgeKeys, RegionWrap, RegionWraps, ReplicaWrap, Rewrap,
+    RewrapDataKeys, RewrapJob, RotateKey, RotationKind, UpdateAlias, UsedWrap, VersionWrap, VersionWraps,
+    WrapForReplica,
+};
+pub use outcome::{Applied, Outcome, Refusal};
+pub use proposal_results::{ProposalResult, Proposals};
+pub use restore::epoch::{Ancestor, FormerMember, Found, Founding, Lineage, Resume};
+pub use restore::revocations::Ended;
+pub use rotation::config::{CancelRotateSecret, RotateSecret, Rotation, RotationRules, RotationSchedule};
+pub use rotation::job::{
     ChangeRotation, RotationChange, RotationFailure, RotationJob, RotationResult, RotationStepDone, RotationTask,
     Rotations,
 };
-pub use rotator::{CreateRotator, Database, DeleteRotator, Reach, RegisteredRotator, RotatorKind, RotatorTerms};
-pub use secret::{Deletion, KmsKeyId, SealedValue, Secret, SecretUid, Version, VersionEntry};
-pub use sign_in::{EndSession, EndedSession, LoginProfile, NotePassword, Password, PutLoginProfile};
+pub use rotation::rotator::{
+    CreateRotator, Database, DeleteRotator, Reach, RegisteredRotator, RotatorKind, RotatorTerms,
+};
+pub use secrets::change_history::{BeginHistory, GoneSecret, History};
+pub use secrets::date_order::{DateOrder, DateOrdering, DatedPlace, SecretDate};
+pub use secrets::provenance::PastRotations;
+pub use secrets::replication::{
+    AddReplicas, RegionStatus, RemoveRegionsFromReplication, Replica, ReplicaRegion, ReplicaStatus,
+    ReplicateSecretToRegions, StopReplicationToReplica,
+};
+pub use secrets::resource_policy::{DeleteResourcePolicy, PutResourcePolicy, ResourcePolicy};
+pub use secrets::secret::{Deletion, KmsKeyId, SealedValue, Secret, SecretUid, Version, VersionEntry};
+pub use secrets::versions::Versions;
 pub use state::{NamespaceIndex, State};
-pub use trail::{AnchorTrail, TrailAnchor, TrailAnchors};
-pub use versions::Versions;
+pub use store::builder::{StateBuilder, UnexpectedRecord};
+pub use store::diff::Change;
+pub use store::record::{Counters, Record, RecordKey, RecordKind, SecretRecord, VersionPart};

@@ -2,9 +2,9 @@
 
 use types::{ApiError, KeyId, SecretArn, SecretName, StagingLabel, Timestamp, VersionId};
 
-use crate::identity::{IdentityApplied, IdentityRefusal};
-use crate::keys::{GrantId, KeyRefusal};
-use crate::replication::RegionStatus;
+use crate::iam::{IdentityApplied, IdentityRefusal};
+use crate::kms::{GrantId, KeyRefusal};
+use crate::secrets::replication::RegionStatus;
 
 /// The result that is remembered under the proposal id.
 pub type Outcome = Result<Applied, Refusal>;

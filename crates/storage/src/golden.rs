@@ -6,17 +6,17 @@
 //! entries that are there stay.
 
 mod accounts;
+mod audit_anchors;
 mod authorities;
 mod backups;
-mod founding;
 mod history;
 mod identity;
 mod keys;
 mod levels;
 mod monitoring;
 mod people;
+mod restore;
 mod rotations;
-mod trail;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -597,7 +597,7 @@ fn envelopes_are_the_recorded_ones() {
         .chain(keys::key_commands())
         .chain([quota_command()])
         .chain(rotations::commands())
-        .chain([trail::command()])
+        .chain([audit_anchors::command()])
     {
         let envelope = envelope_of(command);
         golden.check(name, &encode_envelope(&envelope));
@@ -672,7 +672,7 @@ fn records_are_the_recorded_ones() {
         .chain(keys::records_of_keys())
         .chain([quotas_record()])
         .chain(rotations::records())
-        .chain([trail::record()])
+        .chain([audit_anchors::record()])
     {
         let golden = match key.kind {
             RecordKind::Rotator => &rotator,

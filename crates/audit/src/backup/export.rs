@@ -8,12 +8,12 @@ use prost::Message;
 use types::{NodeId, Timestamp};
 
 use super::format::{BackupFile, Chunk, End, Listed, PackedRun, Series};
-use crate::catalog::Catalog;
-use crate::copies::{Collected, read_after};
-use crate::packed::Packed;
-use crate::retained::{Records, is_damage};
-use crate::run::{Head, time};
-use crate::store::{Reader, Store};
+use crate::replication::compressed_run::Packed;
+use crate::replication::copies::{Collected, read_after};
+use crate::retention::retained::{Records, is_damage};
+use crate::store::catalog::Catalog;
+use crate::store::files::{Reader, Store};
+use crate::store::run::{Head, time};
 
 /// Size at which a segment is full.
 const SEGMENT_BYTES: usize = 8 << 20;

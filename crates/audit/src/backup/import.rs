@@ -9,15 +9,15 @@ use key_service::Barrier;
 use types::{NodeId, Timestamp};
 
 use super::format::{Chunk, FileError};
-use crate::catalog::{Catalog, Slot};
-use crate::copies::Copied;
-use crate::gaps::MissingRange;
-use crate::packed::Packed;
 use crate::record::Record;
-use crate::retained::Records;
-use crate::run::{Head, Run, push_record};
-use crate::store::{Archived, Store, append_durably};
-use crate::verify::Anchor;
+use crate::replication::compressed_run::Packed;
+use crate::replication::copies::Copied;
+use crate::retention::retained::Records;
+use crate::store::catalog::{Catalog, Slot};
+use crate::store::files::{Archived, Store, append_durably};
+use crate::store::run::{Head, Run, push_record};
+use crate::verify::chain::Anchor;
+use crate::verify::gaps::MissingRange;
 
 /// Size of a segment of the restored log.
 const LOG_SEGMENT_BYTES: u64 = 1 << 20;

@@ -3,7 +3,7 @@ use types::{AccountId, TlsDetails};
 
 use super::*;
 use crate::record::{Failure, Federation, SessionIssuer};
-use crate::search::Place;
+use crate::search::query::Place;
 
 const ARN: &str = "arn:aws:secretsmanager:us-east-1:123456789012:secret:prod/db-AbCdEf";
 

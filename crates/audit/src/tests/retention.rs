@@ -3,7 +3,7 @@
 use types::AccountId;
 
 use super::*;
-use crate::examples::account;
+use crate::fixtures::account;
 use crate::{Actor, ActorKind, Failure};
 
 const CAPACITY: u64 = 256 << 10;

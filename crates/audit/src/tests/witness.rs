@@ -3,7 +3,7 @@
 use std::task::{Context, Waker};
 
 use super::*;
-use crate::commit::REQUEST_TIME;
+use crate::write::group_commit::REQUEST_TIME;
 
 /// Time after which a note is left over, and its requests may still end.
 const SOON: Duration = Duration::from_secs(2);

@@ -11,13 +11,13 @@ use storage::{Barrier, LogCodec, SledStateStore, scratch};
 use tempfile::TempDir;
 use types::{ClusterId, NodeId};
 
-use super::altered_log::AlteredLog;
 use super::harness::TestCustody;
-use crate::data_dir::Claim;
-use crate::level::DataLevel;
-use crate::log::Log;
-use crate::machine::StateMachine;
-use crate::raft_types::Config;
+use super::intercepted_log::AlteredLog;
+use crate::data_dir::level::DataLevel;
+use crate::data_dir::node_file::Claim;
+use crate::raft::log_store::Log;
+use crate::raft::state_machine::StateMachine;
+use crate::raft::type_config::Config;
 
 const CLUSTER: ClusterId = ClusterId([7; 16]);
 

@@ -25,8 +25,8 @@ use types::{
     Timestamp, VersionId,
 };
 
-use super::altered_log::AlteredLog;
-use crate::raft_types::Config;
+use super::intercepted_log::AlteredLog;
+use crate::raft::type_config::Config;
 use crate::replica::{Stores, Tuning};
 use crate::{
     Clock, Custody, Member, Patience, Proposal, ProposeError, Receipt, Replica, ReplicaConfig, Role, StartError, Timing,

@@ -14,10 +14,10 @@ use tonic::Code;
 use types::{NodeId, TrailChain};
 
 use super::harness::{Cluster, FAST, LIMIT, create, member, soon, wait};
-use super::identity::{client, code};
-use crate::data_dir::DataId;
+use super::peer_auth::{client, code};
+use crate::data_dir::node_file::DataId;
+use crate::membership::eviction::DATA_METADATA;
 use crate::replica::Tuning;
-use crate::standing::DATA_METADATA;
 use crate::{
     Expelled, MembershipError, ProposeError, Replica, Role, StartError, TrailParcel, TrailSource, TransferError,
 };

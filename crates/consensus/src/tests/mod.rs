@@ -1,20 +1,20 @@
 //! The crate's promises, on clusters of three nodes that speak mTLS on the loopback, and on openraft's own suite.
 
-mod altered_log;
-mod authorities;
 mod backup;
+mod certificate_authority;
 mod certificates;
-mod cluster;
+mod compaction;
 mod conformance;
-mod founding;
 mod harness;
-mod holdings;
-mod identity;
+mod intercepted_log;
 mod membership;
+mod peer_auth;
 mod peer_unseal;
 mod purge;
 mod quorum;
-mod reads;
-mod rollback;
+mod read_write;
+mod restore;
+mod rollback_detection;
 mod stale_commit;
+mod stale_reads;
 mod upgrade;

@@ -10,8 +10,8 @@ use state::{
 use types::{KeyId, Principal, ProposalId, Timestamp, limits};
 
 use super::harness::{Cluster, bootstrap, create, find, has, namespace, soon};
-use crate::clocks::{Agreement, CHECKS};
-use crate::purge::{Due, plan};
+use crate::maintenance::clock_agreement::{Agreement, CHECKS};
+use crate::maintenance::purge::{Due, plan};
 use crate::{Purged, Replica};
 
 impl Cluster {

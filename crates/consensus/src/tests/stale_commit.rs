@@ -3,8 +3,8 @@
 use proto::raft::v1 as pb;
 
 use super::harness::{Cluster, wait};
-use super::identity::client;
-use crate::wire;
+use super::peer_auth::client;
+use crate::raft::wire;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn follower_ignores_a_later_leaders_commit() {
@@ -15,7 +15,7 @@ async fn follower_ignores_a_later_leaders_commit() {
     cluster.stop_node(leader).await;
     let follower = cluster.node(followers[0]);
     let is_caught_up =
-        |metrics: &crate::raft_types::Metrics| metrics.last_applied.map(|id| id.index) == metrics.last_log_index;
+        |metrics: &crate::raft::type_config::Metrics| metrics.last_applied.map(|id| id.index) == metrics.last_log_index;
     let last = wait(&follower, "the whole log is applied", is_caught_up).await.last_applied.unwrap();
 
     let entry = pb::LogId { term: 1_000, node: leader, index: last.index + 1 };

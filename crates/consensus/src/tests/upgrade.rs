@@ -8,7 +8,7 @@ use types::NodeId;
 
 use super::harness::{Cluster, FAST, LIMIT, bootstrap, create, member, proposal};
 use super::membership::until;
-use crate::boots::lock;
+use crate::data_dir::rollback_detection::lock;
 use crate::replica::Tuning;
 use crate::{DataDirError, HourlyDigest, MembershipError, Replica, StartError, UpgradeError, UpgradeStatus};
 

@@ -14,7 +14,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::time::sleep;
 
 use super::{ACCEPT_RETRY_PAUSE, ConnectionInfo, Leaving, ListenerLimits, concerns_one_connection};
-use crate::handler::Handler;
+use crate::serve::handler::Handler;
 
 /// Serves `app` without TLS until the future is dropped.
 ///

@@ -146,12 +146,12 @@ fn the_keys_of_secrets_manager_are_those_of_aws() {
     let table: serde_json::Value = serde_json::from_str(include_str!("condition-keys.json")).unwrap();
     let conditions = table["conditions"].as_object().unwrap();
     for (action, of_it) in table["actions"].as_object().unwrap() {
-        assert!(known::actions("secretsmanager").unwrap().contains(&action.as_str()), "{action}");
+        assert!(catalog::actions("secretsmanager").unwrap().contains(&action.as_str()), "{action}");
         let keys: Vec<&str> = of_it["keys"].as_array().unwrap().iter().map(|key| key.as_str().unwrap()).collect();
         for key in conditions.keys() {
-            let Some(name) = known::own_key(key) else { continue };
-            assert_eq!(known::action_has_key(action, name), keys.contains(&key.as_str()), "{action} {key}");
-            assert_eq!(known::has_many_values(key), conditions[key] == "ArrayOfString", "{key}");
+            let Some(name) = catalog::own_key(key) else { continue };
+            assert_eq!(catalog::action_has_key(action, name), keys.contains(&key.as_str()), "{action} {key}");
+            assert_eq!(catalog::has_many_values(key), conditions[key] == "ArrayOfString", "{key}");
         }
     }
 }

@@ -10,7 +10,7 @@ use policy::{
 };
 use serde_json::Value;
 
-use crate::generate;
+use crate::generators;
 use crate::reference::{Answer, Case, decide};
 
 /// A case with its policies read.
@@ -125,7 +125,7 @@ fn the_evaluator_and_the_reference_agree() {
     let mut outcomes: BTreeMap<(&str, &str), u64> = BTreeMap::new();
     for number in 0..cases {
         let seed = first.wrapping_add(number);
-        let case = generate::case(&mut Rng::with_seed(seed));
+        let case = generators::case(&mut Rng::with_seed(seed));
         let (evaluated, decided) = (evaluated(&case), decide(&case));
         assert_eq!(
             evaluated, decided,

@@ -2,11 +2,11 @@
 #![allow(clippy::unwrap_used, reason = "tests may unwrap")]
 
 mod differential;
-mod generate;
+mod generators;
 mod hardened;
-mod hostile;
 mod layers;
-mod mutate;
+mod malicious_input;
+mod mutation_fuzz;
 mod normalisation;
 mod reference;
 mod vectors;

@@ -23,9 +23,9 @@ use rotation::{Failure, Store};
 use rustls::pki_types::ServerName;
 
 use super::{Denied, Login, MOST_MEMBERS, Member, Server, Session, TEST_FAILED};
+use crate::connection::{CONNECT_TIMEOUT, reason};
 use crate::relay::{Protocol, Relay, Way};
 use crate::tls::Tls;
-use crate::wire::{CONNECT_TIMEOUT, reason};
 use crate::{SESSION_IDLE_LIMIT, STATEMENT_LIMIT};
 
 /// The database of users whose secret names none.

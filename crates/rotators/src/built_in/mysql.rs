@@ -7,11 +7,11 @@
 //! A statement has the new password in it. Where others may read it on its way, its place takes the hash that the
 //! server keeps; MySQL's users cannot give that to themselves, so there nothing is changed.
 
+mod auth_method;
 mod errors;
-pub(crate) mod login;
-mod method;
+pub(crate) mod handshake;
+mod quoting;
 mod settings;
-mod text;
 
 use std::io::ErrorKind;
 use std::net::SocketAddr;
@@ -24,14 +24,14 @@ use tokio::time::timeout;
 use zeroize::Zeroizing;
 
 use super::{Denied, Login, Server, Session, TEST_FAILED, TEST_LIMIT, new_password};
+use crate::connection::{ANSWER_BYTES, CONNECT_TIMEOUT, reason};
 use crate::relay::{Protocol, Relay, Way};
 use crate::tls::Tls;
-use crate::wire::{ANSWER_BYTES, CONNECT_TIMEOUT, reason};
 use crate::{SESSION_IDLE_LIMIT, STATEMENT_LIMIT};
+use auth_method::Method;
 use errors::{EXPIRED, WANTS_CURRENT_PASSWORD, failure, told};
-use method::Method;
+use quoting::{account, hash, literal};
 use settings::{Settings, common_host};
-use text::{account, hash, literal};
 
 /// The reason why a password is not changed where others could read the statement and the server knows no hash.
 const SHOWS_NEW_PASSWORD: &str = "MySQL takes the user's new password only as it is, and others may read it on this \

@@ -3,9 +3,9 @@
 //! A password is sent as the hash that the server keeps. So it stands in no log of statements, and an attacker who
 //! listens to a connection without TLS cannot read it.
 
-mod guard;
+mod alternating_users;
+mod auth_guard;
 mod scram;
-mod stand_in;
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -23,10 +23,10 @@ use tokio_postgres_rustls::MakeRustlsConnect;
 use types::TlsMode;
 
 use super::{Denied, Login, Server, Session, TEST_FAILED, TEST_LIMIT};
+use crate::connection::{ANSWER_BYTES, CONNECT_TIMEOUT, Metered, metered, reason};
 use crate::tls::Tls;
-use crate::wire::{ANSWER_BYTES, CONNECT_TIMEOUT, Metered, metered, reason};
 use crate::{SESSION_IDLE_LIMIT, STATEMENT_LIMIT};
-use guard::{Connector, Guard};
+use auth_guard::{Connector, Guard};
 
 /// Longest time of a session: a few statements, each of which has its own limit.
 const SESSION_LIMIT: Duration = Duration::from_secs(60);

@@ -4,7 +4,7 @@
 use testkit::Software;
 
 use crate::application::{Application, work};
-use crate::database::Served;
+use crate::fixture::Served;
 use crate::rotations::rotations;
 
 async fn never_loses_access(software: Software) {

@@ -13,8 +13,8 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio_postgres::NoTls;
 
-use crate::database::Served;
-use crate::store::Secret;
+use crate::fixture::Served;
+use crate::mock_store::Secret;
 
 const HAS_FAILED: &str = "the application has failed";
 

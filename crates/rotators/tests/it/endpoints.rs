@@ -17,7 +17,7 @@ use tokio::sync::{Mutex, mpsc};
 use tokio_stream::wrappers::TcpListenerStream;
 use types::{SecretArn, VersionId};
 
-use crate::store::{NoStore, SECRET};
+use crate::mock_store::{NoStore, SECRET};
 
 const TOKEN: &str = "0123456789abcdef0123456789abcdef";
 
@@ -97,7 +97,7 @@ async fn a_function_is_called_as_lambda_calls_it() {
     let rotator = rotators::rotator(&config(Kind::Lambda { url: url.clone() }), None).unwrap();
     let mut rotation_tokens = Vec::new();
     for step in ["createSecret", "setSecret", "testSecret", "finishSecret"] {
-        let named = crate::store::STEPS.into_iter().find(|known| known.name() == step).unwrap();
+        let named = crate::mock_store::STEPS.into_iter().find(|known| known.name() == step).unwrap();
         call(&*rotator, named).await.unwrap();
         let (head, mut event) = requests.recv().await.unwrap();
         assert!(head.starts_with("POST /2015-03-31/functions/function/invocations HTTP/1.1\r\n"), "{head}");

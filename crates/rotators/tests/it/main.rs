@@ -5,16 +5,16 @@
 
 mod alternating;
 mod application;
-mod child;
-mod database;
 mod endpoints;
-mod hostile;
+mod fixture;
+mod injection;
+mod mock_store;
 mod mongodb;
 mod mysql;
-mod paused;
+mod paused_leader;
 mod pooler;
 mod postgres;
-mod protection;
 mod rotations;
-mod store;
+mod subprocess;
 mod test_query;
+mod transport_security;

@@ -12,9 +12,9 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use types::TlsMode;
 
 use crate::application::Application;
-use crate::database::{Served, helper};
+use crate::fixture::{Served, helper};
+use crate::mock_store::{MASTER_SECRET, Secret};
 use crate::rotations::rotations;
-use crate::store::{MASTER_SECRET, Secret};
 
 /// Otherwise a caller that may write the new value could have the master change a namesake.
 #[cfg_attr(not(feature = "real-mongodb"), ignore = "needs `cargo xtask test`")]

@@ -7,8 +7,8 @@ use testkit::Software;
 use types::TlsMode;
 
 use crate::application::connect_to_mysql;
-use crate::database::Served;
-use crate::store::Secret;
+use crate::fixture::Served;
+use crate::mock_store::Secret;
 
 impl Served {
     /// Has the master carry out statements.

@@ -5,7 +5,7 @@ use testkit::Software;
 use testkit::databases::Pooler;
 
 use crate::application::Application;
-use crate::database::Served;
+use crate::fixture::Served;
 use crate::rotations::rotations;
 
 #[cfg_attr(not(feature = "real-pgbouncer"), ignore = "needs `cargo xtask test`")]

@@ -3,8 +3,8 @@
 use rotation::Step;
 use testkit::Software;
 
-use crate::database::Served;
-use crate::store::{MASTER_SECRET, Secret};
+use crate::fixture::Served;
+use crate::mock_store::{MASTER_SECRET, Secret};
 
 /// The first version in which a master needs the admin option on a role.
 const NEEDS_ADMIN_OPTION: u32 = 160_000;

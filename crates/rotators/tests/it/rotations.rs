@@ -7,8 +7,8 @@ use rotation::Step;
 use testkit::Software;
 use tokio::sync::watch;
 
-use crate::database::Served;
-use crate::store::{Leads, STEPS, Secret};
+use crate::fixture::Served;
+use crate::mock_store::{Leads, STEPS, Secret};
 
 /// Rotations of one secret, unless `CONCLAVE_TEST_ROTATIONS` says more.
 const ROTATIONS: usize = 3;

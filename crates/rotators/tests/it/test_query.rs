@@ -3,7 +3,7 @@
 use rotation::Step;
 use testkit::Software;
 
-use crate::database::Served;
+use crate::fixture::Served;
 
 /// The query needs the right that [`testkit::DatabaseServer::grant`] gives.
 async fn a_missing_right_is_found(software: Software, query: &str) {

@@ -9,7 +9,7 @@ use state::{
 
 use types::{Region, VersionId, limits};
 
-use crate::fixture::{HOUR_MS, Node, token};
+use crate::support::node::{HOUR_MS, Node, token};
 
 pub(crate) type Records = BTreeMap<RecordKey, Record>;
 

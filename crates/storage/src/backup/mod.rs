@@ -27,7 +27,7 @@
 mod error;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
-mod increment;
+mod incremental;
 mod reader;
 #[cfg(test)]
 mod tests;
@@ -41,7 +41,7 @@ use state::{Level, Levels, State};
 use types::{ClusterId, Timestamp};
 
 pub use error::BackupError;
-pub use increment::FullBackup;
+pub use incremental::FullBackup;
 pub use reader::{BackupReader, CheckedBackup, Rewrapped};
 pub use writer::BackupWriter;
 

@@ -9,7 +9,7 @@ use key_service::{Barrier, Keyring};
 use state::{Record, RecordKey, StateBuilder};
 use types::limits;
 
-use super::increment::{Changes, Merge};
+use super::incremental::{Changes, Merge};
 use super::{BackupError, BackupHeader, BackupSum, HEADER_BYTES, MAGIC, PROOF_BYTES, READABLE, Tally, VERSION};
 use crate::snapshot::{Checked, Received, SnapshotCheck, SnapshotError};
 

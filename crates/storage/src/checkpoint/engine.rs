@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 use sled::IVec;
 
 use super::pack_key::Keys;
-use super::{StateStoreError, durable};
+use super::{StateStoreError, fsync};
 
 /// Bytes of pages that the engine keeps in memory. The state is served from elsewhere: this is for writing only.
 const CACHE_BYTES: u64 = 16 << 20;
@@ -111,7 +111,7 @@ impl Engine {
     /// Makes everything that was applied durable: flushes the engine, then syncs all its files and directories.
     pub(super) fn make_durable(&self) -> Result<(), StateStoreError> {
         self.db().flush().map_err(self.failed("flush"))?;
-        durable::sync_tree(&self.directory).map_err(StateStoreError::io("sync", &self.directory))
+        fsync::sync_tree(&self.directory).map_err(StateStoreError::io("sync", &self.directory))
     }
 }
 

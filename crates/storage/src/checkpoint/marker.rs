@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 
 use types::ClusterId;
 
-use super::{StateStoreError, durable};
+use super::{StateStoreError, fsync};
 
 const FORMAT_LINE: &str = "conclave state store, format 2";
 const LONGEST: u64 = 4096;
@@ -82,7 +82,7 @@ impl Marker {
     /// Replaces the marker; durable when this returns.
     pub(super) fn write(self, directory: &Path) -> Result<(), StateStoreError> {
         let path = path(directory);
-        durable::replace_file(&path, self.text().as_bytes()).map_err(StateStoreError::io("replace", &path))
+        fsync::replace_file(&path, self.text().as_bytes()).map_err(StateStoreError::io("replace", &path))
     }
 
     fn text(self) -> String {

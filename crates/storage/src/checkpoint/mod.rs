@@ -1,8 +1,8 @@
 //! Checkpoints: the state on disk, so that the log before it may go.
 
-mod durable;
 mod engine;
 mod error;
+mod fsync;
 mod load;
 mod marker;
 mod merge;

@@ -63,7 +63,7 @@ use super::load::load;
 use super::marker::{Files, Marker};
 use super::pack_key::{HEAD, PackKey, PackSet, of_nothing, of_other_checkpoints};
 use super::pack_writer::{PackWriter, SealedPack};
-use super::{Damage, Holdings, Loaded, StateStore, StateStoreError, durable};
+use super::{Damage, Holdings, Loaded, StateStore, StateStoreError, fsync};
 use crate::codec::{CheckpointHead, decode_head, encode_head};
 use crate::head::Head;
 
@@ -134,7 +134,7 @@ impl SledStateStore {
     /// A directory that is in use, another cluster's, unreadable or damaged. It stays refused: the marker outlives
     /// what the engine drops of files that it cannot read.
     pub fn open(directory: &Path, barrier: Arc<Barrier>) -> Result<(Self, Option<Loaded>), StateStoreError> {
-        durable::create_directory(directory).map_err(StateStoreError::io("create", directory))?;
+        fsync::create_directory(directory).map_err(StateStoreError::io("create", directory))?;
         let lock = DirectoryLock::take(directory)?;
         let cluster = barrier.cluster();
         let marker = Marker::read(directory)?;
@@ -347,7 +347,7 @@ impl Writer {
         if path.exists() {
             std::fs::remove_dir_all(&path).map_err(StateStoreError::io("remove", &path))?;
         }
-        durable::create_directory(&path).map_err(StateStoreError::io("create", &path))?;
+        fsync::create_directory(&path).map_err(StateStoreError::io("create", &path))?;
         let old = std::mem::replace(&mut self.engine, Engine::open(path.clone())?);
         let new = match contain("write its files anew", || self.write_packs(None, state, head)) {
             Ok(new) => new,
@@ -386,7 +386,7 @@ impl Writer {
         if packed <= records.saturating_mul(limits::DEAD_ENTRIES_PER_RECORD) {
             return false;
         }
-        match durable::bytes_of(&self.files.directory(&self.directory)) {
+        match fsync::bytes_of(&self.files.directory(&self.directory)) {
             Ok(bytes) => bytes > self.bounds.spare_bytes,
             Err(error) => {
                 tracing::warn!(%error, "the size of the state's files is not known");

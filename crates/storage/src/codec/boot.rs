@@ -3,7 +3,7 @@
 use state::{Boot, Boots};
 
 use super::DecodeError;
-use super::in_schema::{Field, InSchema};
+use super::convert::{Field, InSchema};
 
 /// The counter and the nonce.
 impl InSchema<(u64, u64)> for Boot {

@@ -5,7 +5,7 @@ use prost::Message;
 use state::{Envelope, Proposal};
 use types::Timestamp;
 
-use super::in_schema::InSchema;
+use super::convert::InSchema;
 use super::{DecodeError, decode_versioned};
 use crate::schema::{self as pb, FORMAT};
 

@@ -11,7 +11,7 @@ use state::*;
 use types::*;
 
 use super::DecodeError;
-use super::in_schema::{Field, InSchema, required};
+use super::convert::{Field, InSchema, required};
 use crate::head::Head;
 use crate::log::LogId;
 use crate::schema as pb;

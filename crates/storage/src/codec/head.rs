@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use prost::Message;
 
-use super::in_schema::InSchema;
+use super::convert::InSchema;
 use super::{DecodeError, decode_versioned};
 use crate::head::Head;
 use crate::schema::{self as pb, FORMAT};

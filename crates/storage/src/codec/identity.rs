@@ -6,7 +6,7 @@ use state::{AccessKey, AccountState, Binding, CertificateName, Document, Enabled
 use types::{AccountId, Principal, Timestamp, UniqueId};
 
 use super::DecodeError;
-use super::in_schema::{Field, InSchema, required};
+use super::convert::{Field, InSchema, required};
 use crate::schema as pb;
 
 /// The account whose root a record names as its principal.

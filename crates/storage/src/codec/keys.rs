@@ -7,7 +7,7 @@ use state::{EncryptionKey, GrantConstraints, GrantOperation, GrantTerms, KeyMana
 use types::{Tag, Timestamp};
 
 use super::DecodeError;
-use super::in_schema::{Field, InSchema, required};
+use super::convert::{Field, InSchema, required};
 use crate::schema as pb;
 
 impl InSchema<pb::EncryptionKey> for EncryptionKey {

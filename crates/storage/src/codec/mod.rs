@@ -8,11 +8,11 @@
 //! there than in `state`.
 
 mod boot;
+mod convert;
 mod envelope;
 mod generated;
 mod head;
 mod identity;
-mod in_schema;
 mod keys;
 mod outcome;
 mod pack;
@@ -33,9 +33,9 @@ pub use envelope::{decode_envelope, decode_proposal, encode_envelope, encode_pro
 pub use outcome::{decode_outcome, encode_outcome};
 pub use record::{decode_record, encode_record};
 
+pub(crate) use convert::InSchema;
 pub(crate) use envelope::decode_envelope_from;
 pub(crate) use head::{CheckpointHead, decode_head, encode_head};
-pub(crate) use in_schema::InSchema;
 pub(crate) use pack::{PackEntry, begin_pack, decode_pack, push_entry};
 pub(crate) use record::decode_record_from;
 

@@ -5,7 +5,7 @@ use prost::Message;
 use state::{Outcome, Refusal};
 use types::{ApiError, ErrorCode};
 
-use super::in_schema::{Field, InSchema, required};
+use super::convert::{Field, InSchema, required};
 use super::{DecodeError, decode_versioned};
 use crate::schema::outcome::Kind;
 use crate::schema::{self as pb, FORMAT};

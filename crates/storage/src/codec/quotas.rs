@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use state::{Quotas, SetQuota};
 
 use super::DecodeError;
-use super::in_schema::{Field, InSchema};
+use super::convert::{Field, InSchema};
 use crate::schema as pb;
 
 impl InSchema<pb::Quotas> for Quotas {

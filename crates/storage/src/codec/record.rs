@@ -4,7 +4,7 @@ use bytes::Bytes;
 use prost::Message;
 use state::{Record, RecordKey};
 
-use super::in_schema::InSchema;
+use super::convert::InSchema;
 use super::{DecodeError, decode_versioned};
 use crate::schema::{self as pb, FORMAT};
 

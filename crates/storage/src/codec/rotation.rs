@@ -4,7 +4,7 @@ use state::{Reach, RotationResult, RotatorKind};
 use types::{Timestamp, TlsMode};
 
 use super::DecodeError;
-use super::in_schema::{Field, InSchema, required};
+use super::convert::{Field, InSchema, required};
 use crate::schema as pb;
 use crate::schema::rotator_terms::Kind;
 

@@ -6,7 +6,7 @@ use state::{AddReplicas, Deletion, KmsKeyId, RegionWrap, RegionWraps, Secret, Se
 use types::{SecretArn, StagingLabel, Timestamp, VersionId};
 
 use super::DecodeError;
-use super::in_schema::{Field, InSchema, required};
+use super::convert::{Field, InSchema, required};
 use crate::schema as pb;
 
 impl InSchema<pb::Secret> for SecretRecord {

@@ -1,14 +1,14 @@
 //! Everything that can be encoded, for property tests.
 
 mod accounts;
+mod audit_anchors;
 mod authorities;
 mod backups;
-mod founding;
 mod history;
 mod identity;
 mod levels;
+mod restore;
 mod rotations;
-mod trail;
 
 use std::sync::Arc;
 
@@ -494,13 +494,13 @@ pub(crate) fn command() -> impl Strategy<Value = Command> {
         }),
         1 => arn().prop_map(|target| Command::StopReplicationToReplica(StopReplicationToReplica { target })),
         1 => arn().prop_map(|target| Command::CancelRotateSecret(CancelRotateSecret { target })),
-        1 => trail::command(),
+        1 => audit_anchors::command(),
         8 => key_command(),
         8 => identity::command(),
         1 => history::command(),
         1 => levels::command(),
         2 => authorities::command(),
-        1 => founding::command(),
+        1 => restore::command(),
         1 => backups::command(),
     ]
 }
@@ -762,11 +762,11 @@ pub(crate) fn record() -> impl Strategy<Value = (RecordKey, Record)> {
             (key(RecordKind::Account, account.uid, 0), Record::Account(Arc::new(account)))
         }),
         rotations::records(),
-        trail::records(),
+        audit_anchors::records(),
         history::records(),
         levels::record(),
         authorities::record(),
-        founding::record(),
+        restore::record(),
         backups::records(),
     ]
 }

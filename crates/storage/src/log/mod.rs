@@ -34,11 +34,11 @@
 //! A whole batch that opening found is written again before its sync: after a failed sync the kernel may hold
 //! pages that it calls clean and the disk does not have.
 
+mod background_io;
 #[cfg(any(test, feature = "testing"))]
 pub mod conformance;
 mod error;
 mod frame;
-mod housekeeper;
 mod index;
 #[cfg(any(test, feature = "testing"))]
 mod memory;
@@ -48,7 +48,7 @@ mod sector;
 mod segment;
 mod segment_log;
 mod shared;
-mod sync_times;
+mod sync_metrics;
 mod writer;
 
 #[cfg(test)]
@@ -66,7 +66,7 @@ pub use error::LogError;
 pub use memory::MemoryLog;
 pub use salvage::salvage;
 pub use segment_log::{Appender, LogOptions, SegmentLog};
-pub use sync_times::observe_syncs;
+pub use sync_metrics::observe_syncs;
 
 /// The place of an entry in the log, and the leader that put it there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

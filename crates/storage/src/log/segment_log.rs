@@ -10,8 +10,8 @@ use std::thread::{self, JoinHandle};
 
 use types::{ClusterId, NodeId, limits};
 
+use super::background_io::Housekeeper;
 use super::frame::{self, COMMITTED_FRAME_BYTES, Frame, Preamble, Record, entry_frame_bytes};
-use super::housekeeper::Housekeeper;
 use super::index::{Index, Wanted};
 use super::recover::{Kept, Recovered, recover};
 use super::sector::{Batch, DATA_BYTES, SECTOR_BYTES, data_of};

@@ -6,13 +6,13 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
+use super::background_io::Housekeeper;
 use super::frame::{COMMITTED_FRAME_BYTES, Preamble, Record};
-use super::housekeeper::Housekeeper;
 use super::recover::Kept;
 use super::sector::{Batch, DATA_BYTES, Place, sectors_for};
 use super::segment::{Directory, SECOND_BATCH, Segment};
 use super::shared::{Change, Shared, Work};
-use super::sync_times::timed;
+use super::sync_metrics::timed;
 use super::{LogError, LogId};
 
 /// Time that the unsafe build holds an acknowledged batch back, as a slow disk would.

@@ -12,7 +12,6 @@
 //! a file, and `check.rs` looks at them without building a state. The increment of a backup has changed records in its
 //! stream, and the digest of that stream in its trailer.
 
-mod check;
 mod error;
 mod frames;
 mod receiver;
@@ -20,6 +19,7 @@ mod records;
 mod sender;
 #[cfg(test)]
 mod tests;
+mod verify;
 
 use std::fmt;
 
@@ -27,12 +27,12 @@ use key_service::{Barrier, SealedKind};
 use state::State;
 use types::limits;
 
-pub use check::Checked;
-pub(crate) use check::SnapshotCheck;
 pub use error::SnapshotError;
 pub use receiver::SnapshotReceiver;
 pub use sender::{Chunks, SnapshotSource};
 pub(crate) use sender::{Entries, chunks_of, entries_of};
+pub use verify::Checked;
+pub(crate) use verify::SnapshotCheck;
 
 use crate::head::Head;
 

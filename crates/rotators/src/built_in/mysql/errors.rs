@@ -3,7 +3,7 @@
 use mysql_async::{Error, ServerError};
 use rotation::Failure;
 
-use crate::wire::reason;
+use crate::connection::reason;
 
 /// ER_MUST_CHANGE_PASSWORD.
 pub(super) const EXPIRED: u16 = 1820;

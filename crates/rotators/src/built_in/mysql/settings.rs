@@ -6,7 +6,7 @@
 
 use rotation::Failure;
 
-use super::text::{has_unquoted, split_unquoted};
+use super::quoting::{has_unquoted, split_unquoted};
 
 /// Beginnings of the settings in `SHOW CREATE USER`, after the method of authentication. MySQL always has the first
 /// one; MariaDB leaves out what is not set.

@@ -2,8 +2,8 @@
 
 use std::sync::Mutex;
 
-use super::super::sled_store::Step;
 use super::*;
+use crate::checkpoint::sled_store::Step;
 
 /// The way in which the second of two checkpoints is written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -2,8 +2,8 @@
 
 mod crash;
 mod damage;
-mod differences;
-mod whole;
+mod full;
+mod incremental;
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -60,7 +60,7 @@ fn survives_power_loss(seed: u64, crash_at: u64, calls: u64) -> bool {
 }
 
 /// Submits one call; changes that have no callback of their own get an empty append behind them.
-fn submit(log: &SegmentLog, call: Vec<Change>, done: super::super::Done) {
+fn submit(log: &SegmentLog, call: Vec<Change>, done: crate::log::Done) {
     let mut entries = Vec::new();
     for change in call {
         match change {

@@ -3,8 +3,8 @@
 use std::os::unix::fs::FileExt;
 use std::thread;
 
-use super::super::salvage;
 use super::*;
+use crate::log::salvage;
 
 type Files = Vec<(String, Vec<u8>)>;
 

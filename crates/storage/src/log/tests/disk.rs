@@ -6,8 +6,8 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Condvar, Mutex};
 
-use super::super::sector::SECTOR_BYTES;
-use super::super::segment::Disk;
+use crate::log::sector::SECTOR_BYTES;
+use crate::log::segment::Disk;
 
 /// Deterministic numbers (splitmix64).
 #[derive(Clone, Debug)]

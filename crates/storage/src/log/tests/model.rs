@@ -9,10 +9,10 @@ use super::*;
 /// A change that the model takes too. Entries are one by one: a crash can keep a part of what was appended at once.
 #[derive(Clone, Debug)]
 pub(super) enum Change {
-    Append(super::super::LogEntry),
-    Vote(super::super::Vote),
+    Append(crate::log::LogEntry),
+    Vote(crate::log::Vote),
     Truncate(Option<u64>),
-    Purge(super::super::LogId),
+    Purge(crate::log::LogId),
 }
 
 impl Change {

@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
-use super::super::frame::entry_frame_bytes;
 use super::conformance::Endings;
 use super::disk::{Fault, FaultyDisk};
 use super::*;
+use crate::log::frame::entry_frame_bytes;
 
 fn open_on(disk: &Arc<FaultyDisk>, directory: &TempDir, options: LogOptions) -> Result<SegmentLog, LogError> {
     let disk = Arc::clone(disk);

@@ -1,0 +1,360 @@
+//! Copies: every member of the cluster has the records of all nodes, so that each answers a search alone, and a lost
+//! disk loses no more than what was not copied yet.
+//!
+//! A node asks each peer for the records after those that it has: the peer's own, and those of nodes that do not answer.
+//! Records travel as parcels, sealed by the cluster's barrier, since each node has terms of its own for its files.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use bytes::Bytes;
+use key_service::{Barrier, record_term};
+use storage::log::LogEntry;
+use types::{NodeId, Timestamp};
+
+use crate::replication::compressed_run::Packed;
+use crate::replication::recent_runs::RecentRuns;
+use crate::store::catalog::{Catalog, Index};
+use crate::store::files::{ReadError, Reader, Store};
+use crate::store::run::{Damaged, Facts, Head, RUN_BYTES, Run, frames, open};
+
+/// Bytes of parcels after which an answer ends. They are few, because the node that asked writes them in one batch with
+/// the records that its requests wait for.
+const ANSWER_BYTES: usize = 256 << 10;
+/// Bytes of records in the clear after which a parcel ends.
+const PARCEL_BYTES: usize = 512 << 10;
+/// Bytes of parcels that are kept for other peers: some seconds of a busy node.
+const RECENT_BYTES: usize = 4 << 20;
+
+/// Records of a node on their way to another one.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Parcel {
+    /// Node that wrote the records.
+    pub node: NodeId,
+    /// Number of the first record.
+    pub first: u64,
+    /// The records, sealed by the cluster's barrier.
+    pub sealed: Bytes,
+}
+
+impl Parcel {
+    /// Tells whether an answer has ended for its size, so that the peer may have had more.
+    pub fn fill_an_answer(parcels: &[Self]) -> bool {
+        parcels.iter().map(|parcel| parcel.sealed.len()).sum::<usize>() >= ANSWER_BYTES
+    }
+}
+
+impl std::fmt::Debug for Parcel {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "Parcel({} from {}, {} bytes)", self.node, self.first, self.sealed.len())
+    }
+}
+
+/// A parcel with facts about its records.
+#[derive(Clone, Debug)]
+struct Made {
+    parcel: Parcel,
+    is_packed: bool,
+    /// Number of the last record.
+    last: u64,
+    /// Time of the latest record.
+    latest: Timestamp,
+}
+
+/// Parcels that were made lately, oldest first. A peer goes on behind the last one that it got, and so finds the next
+/// one here if another peer was faster: records are opened and sealed once for all peers.
+#[derive(Debug, Default)]
+pub(crate) struct RecentParcels(Mutex<VecDeque<Made>>);
+
+impl RecentParcels {
+    fn lock(&self) -> MutexGuard<'_, VecDeque<Made>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The parcel with the next records of a node. One under an older barrier term may not open any more.
+    fn after(&self, node: NodeId, sequence: u64, term: u32, packed: bool) -> Option<Made> {
+        let is_next = |Made { parcel, is_packed, .. }: &&Made| {
+            let is_next = parcel.node == node && parcel.first == sequence + 1;
+            is_next && *is_packed == packed && record_term(&parcel.sealed) == Some(term)
+        };
+        self.lock().iter().find(is_next).cloned()
+    }
+
+    /// The run of a parcel that has the record after a number. A packed parcel is a tenth of the bytes that the log has
+    /// for its records, and so is opened faster.
+    pub(crate) fn run_after(&self, cluster: &Barrier, node: NodeId, sequence: u64) -> Option<Run> {
+        let has_next =
+            |made: &&Made| made.parcel.node == node && (made.parcel.first - 1..made.last).contains(&sequence);
+        let Parcel { first, sealed, .. } = self.lock().iter().find(has_next)?.parcel.clone();
+        Run::open(cluster, node, first, &sealed).ok()
+    }
+
+    fn keep(&self, made: Option<&Made>) {
+        let mut recent = self.lock();
+        recent.extend(made.cloned());
+        let mut bytes: usize = recent.iter().map(|made| made.parcel.sealed.len()).sum();
+        while bytes > RECENT_BYTES
+            && let Some(oldest) = recent.pop_front()
+        {
+            bytes -= oldest.parcel.sealed.len();
+        }
+    }
+}
+
+/// Records of a node that follow each other.
+pub(crate) struct Collected {
+    pub(crate) facts: Facts,
+    pub(crate) before: Head,
+    pub(crate) after: Head,
+    pub(crate) frames: Vec<u8>,
+}
+
+impl Collected {
+    fn begin(facts: Facts, before: Head, after: Head, frames: &[u8]) -> Self {
+        let mut collected = Self { facts, before, after, frames: Vec::with_capacity(PARCEL_BYTES + RUN_BYTES) };
+        collected.frames.extend_from_slice(frames);
+        collected
+    }
+
+    /// Adds the next run. Returns false if there is no room for more, or it does not follow.
+    fn add(&mut self, run: &Run, after: Head) -> bool {
+        if self.frames.len() >= PARCEL_BYTES || run.before() != self.after {
+            return false;
+        }
+        self.frames.extend_from_slice(run.frame_bytes());
+        (self.facts, self.after) = (self.facts.with(&run.facts), after);
+        true
+    }
+}
+
+/// The places that parcels are made from.
+pub(crate) struct Source<'a> {
+    pub(crate) store: &'a Store,
+    pub(crate) catalog: &'a Catalog,
+    pub(crate) cluster: &'a Barrier,
+    pub(crate) made: &'a RecentParcels,
+    /// This node, with its newest runs.
+    pub(crate) own: (NodeId, &'a RecentRuns),
+}
+
+impl Source<'_> {
+    /// Collects records that come after the known ones: a number for each node, or none for nodes that are not known.
+    /// They are compressed if the peer takes that.
+    ///
+    /// Runs whose latest record is expired are left out. A peer that has deleted all records of a removed node forgets
+    /// the end of its chain at a start, and would be given them again.
+    pub(crate) fn parcels_after(
+        &self,
+        known: &BTreeMap<NodeId, u64>,
+        packed: bool,
+        is_expired: impl Fn(Timestamp) -> bool,
+    ) -> Vec<Parcel> {
+        let (mut reader, mut parcels, mut bytes) = (Reader::new(self.store), Vec::new(), 0);
+        for (node, head) in self.catalog.heads() {
+            let mut sequence = known.get(&node).copied().unwrap_or(0);
+            while sequence < head.sequence && bytes < ANSWER_BYTES {
+                let made = self.made.after(node, sequence, self.cluster.active_term(), packed);
+                let made = match made.filter(|made| !is_expired(made.latest)) {
+                    Some(made) => Ok(Some(made)),
+                    None => self
+                        .make(&mut reader, node, sequence, packed, &is_expired)
+                        .inspect(|made| self.made.keep(made.as_ref())),
+                };
+                match made {
+                    Ok(Some(Made { parcel, last, .. })) => {
+                        (sequence, bytes) = (last, bytes + parcel.sealed.len());
+                        parcels.push(parcel);
+                    }
+                    Ok(None) => break,
+                    // The records of the other nodes are given all the same.
+                    Err(error) => {
+                        tracing::error!(
+                            error = &error as &dyn std::error::Error,
+                            %node,
+                            after = sequence,
+                            "records of the audit trail cannot be copied"
+                        );
+                        break;
+                    }
+                }
+            }
+        }
+        parcels
+    }
+
+    /// Makes a parcel of the next records of a node, as far as they follow each other.
+    fn make(
+        &self,
+        reader: &mut Reader<'_>,
+        node: NodeId,
+        mut sequence: u64,
+        is_packed: bool,
+        is_expired: impl Fn(Timestamp) -> bool,
+    ) -> Result<Option<Made>, ReadError> {
+        let next = |sequence| self.catalog.after(node, sequence);
+        while let Some((_, expired)) = next(sequence).filter(|(_, facts)| is_expired(facts.latest)) {
+            sequence = expired.last();
+        }
+        let collected = match self.newest(node, sequence) {
+            Some(collected) => Some(collected),
+            None => read_after(reader, self.catalog, node, sequence)?,
+        };
+        let Some(Collected { facts, before, after, frames }) = collected else { return Ok(None) };
+        let sealed = if is_packed {
+            Packed::of(facts, before, after, &frames)?.seal(self.cluster)
+        } else {
+            Run::parse(node, facts.first, Run::bytes_of(before, &frames))?.seal(self.cluster)
+        };
+        let parcel = Parcel { node, first: facts.first, sealed };
+        Ok(Some(Made { parcel, is_packed, last: facts.last(), latest: facts.latest }))
+    }
+
+    /// The next records, if they are still in memory.
+    fn newest(&self, node: NodeId, sequence: u64) -> Option<Collected> {
+        let (this, own) = self.own;
+        let collect = |runs: &mut dyn Iterator<Item = &(Run, Head)>| {
+            let (first, after) = runs.next()?;
+            let mut collected = Collected::begin(first.facts, first.before(), *after, first.frame_bytes());
+            while runs.next().is_some_and(|(run, after)| collected.add(run, *after)) {}
+            Some(collected)
+        };
+        if node == this { own.behind(sequence, collect).flatten() } else { None }
+    }
+}
+
+/// Reads the consecutive records of a node after a sequence number, as many as fit into a parcel.
+pub(crate) fn read_after(
+    reader: &mut Reader<'_>,
+    catalog: &Catalog,
+    node: NodeId,
+    mut sequence: u64,
+) -> Result<Option<Collected>, ReadError> {
+    let mut collected: Option<Collected> = None;
+    loop {
+        let stored = match reader.after(catalog, node, sequence) {
+            Ok(Some(stored)) => stored,
+            Err(error) if collected.is_none() => return Err(error),
+            // The next call starts at the damaged records, and reports them.
+            Ok(None) | Err(_) => return Ok(collected),
+        };
+        // A block of the archive can exceed the size that a packed run may have.
+        let (before, rest) = rest_of(&stored, sequence);
+        for (run, after) in Run::cut(node, before, rest) {
+            match &mut collected {
+                None => collected = Some(Collected::begin(run.facts, run.before(), after, run.frame_bytes())),
+                Some(so_far) => {
+                    if !so_far.add(&run, after) {
+                        return Ok(collected);
+                    }
+                }
+            }
+        }
+        sequence = stored.facts.last();
+    }
+}
+
+/// The frames of a run after a number, and the head before them.
+fn rest_of(run: &Run, sequence: u64) -> (Head, &[u8]) {
+    let (mut head, mut skipped) = (run.before(), 0);
+    for frame in frames(run.frame_bytes()) {
+        if head.sequence >= sequence {
+            break;
+        }
+        head = head.after(frame);
+        skipped += frame.len();
+    }
+    (head, run.frame_bytes().get(skipped..).unwrap_or_default())
+}
+
+/// Records of another node, as they are written down here.
+pub(crate) enum Copied {
+    /// A run, with the head of its chain after it.
+    Run(Run, Head),
+    /// A run that stays packed.
+    Packed(Packed),
+}
+
+impl Copied {
+    pub(crate) const fn facts(&self) -> Facts {
+        match self {
+            Self::Run(run, _) => run.facts,
+            Self::Packed(packed) => packed.facts,
+        }
+    }
+
+    /// Head of the chain after the run.
+    pub(crate) const fn after(&self) -> Head {
+        match self {
+            Self::Run(_, after) => *after,
+            Self::Packed(packed) => packed.after,
+        }
+    }
+
+    /// The entry of the log for the run.
+    pub(crate) fn entry(&self, barrier: &Barrier, index: Index) -> LogEntry {
+        match self {
+            Self::Run(run, _) => run.entry(barrier, index),
+            Self::Packed(packed) => packed.entry(barrier, index),
+        }
+    }
+}
+
+/// Reads the parcels whose records continue the chains of `heads`, cut into runs if they are not packed.
+pub(crate) fn opened(
+    cluster: &Barrier,
+    this: NodeId,
+    mut heads: BTreeMap<NodeId, Head>,
+    parcels: &[Parcel],
+) -> Result<Vec<Copied>, Contradiction> {
+    let mut runs = Vec::new();
+    for Parcel { node, first, sealed } in parcels {
+        let known = heads.get(node).copied();
+        if *node == this || known.is_some_and(|head| head.sequence >= *first) {
+            continue;
+        }
+        let contradiction = |why| Contradiction { node: *node, first: *first, why };
+        let (before, copied) = read(cluster, *node, *first, sealed).map_err(|why| contradiction(Some(why)))?;
+        if known.is_some_and(|head| head.sequence == before.sequence && head != before) {
+            return Err(contradiction(None));
+        }
+        runs.extend(copied);
+        heads.extend(runs.last().map(|copied| (*node, copied.after())));
+    }
+    Ok(runs)
+}
+
+/// Opens a parcel. Returns the head of the chain before it, and its runs.
+fn read(cluster: &Barrier, node: NodeId, first: u64, sealed: &[u8]) -> Result<(Head, Vec<Copied>), Damaged> {
+    let bytes = open(cluster, node, first, sealed)?;
+    if Packed::is_in(&bytes) {
+        let packed = Packed::read(node, first, bytes)?;
+        return Ok((packed.before, vec![Copied::Packed(packed)]));
+    }
+    let run = Run::parse(node, first, bytes)?;
+    let runs = Run::cut(node, run.before(), run.frame_bytes());
+    Ok((run.before(), runs.into_iter().map(|(run, after)| Copied::Run(run, after)).collect()))
+}
+
+/// Records of a peer that are not taken.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the records of node {node} from {first} on {}", fault(.why))]
+pub struct Contradiction {
+    /// Node that wrote the records.
+    pub node: NodeId,
+    /// Number of the first record.
+    pub first: u64,
+    #[source]
+    why: Option<Damaged>,
+}
+
+fn fault(why: &Option<Damaged>) -> &'static str {
+    if why.is_some() { "cannot be read" } else { "do not continue those that were copied before" }
+}
+
+impl Contradiction {
+    /// Tells whether somebody has changed the trail of the node. Records that cannot be read do not prove it: the
+    /// barrier term that seals them may still be on its way here.
+    pub const fn is_proved(&self) -> bool {
+        self.why.is_none()
+    }
+}

@@ -1,0 +1,50 @@
+//! The newest runs of a node, in the clear: its peers ask for them some tenths of a second after they were written.
+
+use std::collections::VecDeque;
+use std::sync::{Mutex, PoisonError};
+
+use crate::store::run::{Head, Run};
+
+/// Bytes of records that are kept: more than a busy node writes between two questions of a peer.
+const BYTES: usize = 4 << 20;
+
+/// Runs that follow each other, oldest first, each with the head of the chain after it.
+#[derive(Default)]
+pub(crate) struct RecentRuns(Mutex<Recent>);
+
+#[derive(Default)]
+struct Recent {
+    runs: VecDeque<(Run, Head)>,
+    bytes: usize,
+}
+
+impl RecentRuns {
+    /// Adds runs that are durable.
+    pub(crate) fn add(&self, runs: Vec<(Run, Head)>) {
+        let mut recent = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        for (run, after) in runs {
+            if recent.runs.back().is_some_and(|(_, end)| *end != run.before()) {
+                *recent = Recent::default();
+            }
+            recent.bytes += run.bytes().len();
+            recent.runs.push_back((run, after));
+        }
+        while recent.bytes > BYTES
+            && let Some((oldest, _)) = recent.runs.pop_front()
+        {
+            recent.bytes -= oldest.bytes().len();
+        }
+    }
+
+    /// Runs `look` on the runs behind a record; `None` if the first of them is not here, or begins before.
+    pub(crate) fn behind<T>(
+        &self,
+        sequence: u64,
+        look: impl FnOnce(&mut dyn Iterator<Item = &(Run, Head)>) -> T,
+    ) -> Option<T> {
+        let recent = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let from = recent.runs.partition_point(|(run, _)| run.facts.first <= sequence);
+        let is_next = recent.runs.get(from).is_some_and(|(run, _)| run.facts.first == sequence + 1);
+        is_next.then(|| look(&mut recent.runs.range(from..)))
+    }
+}

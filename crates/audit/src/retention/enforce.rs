@@ -1,0 +1,301 @@
+//! Retention: deletes expired records, and evicts records fairly when the trail is full.
+//!
+//! A full trail takes space back from the owners that use the most (see `shares`), oldest records first. The other
+//! records of an affected file move to `retained`. No request waits for any of this and none is refused, and the
+//! policy also covers records that were copied from other nodes.
+//!
+//! An eviction writes the retained files, then the list of evictions, and only then deletes its source. A crash in
+//! between leaves records in two places, which searches report once.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::sync::{PoisonError, RwLockWriteGuard};
+use std::time::{Duration, Instant};
+
+use types::{NodeId, Timestamp};
+
+use crate::retention::eviction_log::{Evicted, EvictionList};
+use crate::retention::fair_share::{Owner, Usage};
+use crate::retention::retained::{FILE_BYTES, Records, Retained, is_damage};
+use crate::store::archive::ArchiveError;
+use crate::store::catalog::{Catalog, Slot};
+use crate::store::files::Store;
+use crate::store::run::{Facts, Run, message, time};
+
+/// Pause between two deletions of expired files, so that a wrong clock deletes little before somebody notices.
+const DELETION_PAUSE: Duration = Duration::from_mins(10);
+/// Time for measuring, and again for evicting, after which the keeper returns to archiving.
+const WORK_TIME: Duration = Duration::from_secs(1);
+/// Files are measured once less than one part in this many of the capacity is free.
+const HEADROOM_PARTS: u64 = 4;
+/// A retained file with a smaller body is merged into the next one that is written.
+const SMALL_FILE_BYTES: u64 = FILE_BYTES as u64 / 4;
+
+/// The state that retention keeps between rounds. It belongs to one open [`Store`].
+#[derive(Debug, Default)]
+pub(crate) struct Retention {
+    /// Usage by archive file.
+    measured: BTreeMap<u32, Usage>,
+    last_expiry: Option<Instant>,
+}
+
+/// One round of retention.
+pub(crate) struct Round<'a> {
+    pub(crate) store: &'a Store,
+    pub(crate) catalog: &'a Catalog,
+    pub(crate) node: NodeId,
+    pub(crate) capacity: u64,
+    pub(crate) is_expired: &'a dyn Fn(Timestamp) -> bool,
+}
+
+/// The result of a round. It is valid also if the round failed halfway.
+#[derive(Debug, Default)]
+pub(crate) struct Report {
+    /// Number of evicted records by owner.
+    pub(crate) evicted: BTreeMap<Owner, u64>,
+    /// True if eviction waits for the node to write a record. A start finds the end of the node's chain in the newest
+    /// file that has its records, and would reuse sequence numbers without that file.
+    pub(crate) needs_record: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Source {
+    Retained(u64),
+    Archive(u32),
+}
+
+impl Retention {
+    pub(crate) fn run(&mut self, round: &Round<'_>, report: &mut Report) -> io::Result<()> {
+        let store = round.store;
+        if self.last_expiry.is_none_or(|at| at.elapsed() >= DELETION_PAUSE) && round.delete_expired()? {
+            self.last_expiry = Some(Instant::now());
+        }
+        // An expired file that is still there may be followed by a gap that only the list explains.
+        if !store.archive.oldest().is_some_and(|(_, latest)| (round.is_expired)(latest)) {
+            store.evictions.expire(&store.terms.barrier, round.is_expired)?;
+        }
+        if round.bytes() <= round.capacity - round.capacity / HEADROOM_PARTS {
+            return Ok(());
+        }
+        let began = Instant::now();
+        while round.bytes() > round.capacity && round.delete_expired()? {}
+        if !self.measure(round, began + WORK_TIME)? {
+            return Ok(());
+        }
+        let began = Instant::now();
+        while round.bytes() > round.capacity && began.elapsed() < WORK_TIME {
+            let Some((source, owners)) = self.choose(round) else { break };
+            if round.holds_own_head(source) {
+                report.needs_record = true;
+                break;
+            }
+            round.evict(source, &owners, report)?;
+            if let Source::Archive(file) = source {
+                self.measured.remove(&file);
+            }
+        }
+        Ok(())
+    }
+
+    /// Measures new archive files until the deadline. Returns true once all are measured.
+    fn measure(&mut self, round: &Round<'_>, deadline: Instant) -> io::Result<bool> {
+        let sizes = round.store.archive.sizes();
+        self.measured.retain(|file, _| sizes.contains_key(file));
+        let mut is_late = false;
+        for (file, bytes) in sizes {
+            if self.measured.contains_key(&file) {
+                continue;
+            }
+            if is_late {
+                return Ok(false);
+            }
+            let mut usage = Usage::default();
+            round.each_block(file, &mut |_, run| {
+                usage.measure(run.into_iter().flat_map(Run::frames).map(|(_, frame)| message(frame)))
+            })?;
+            self.measured.insert(file, usage.scaled_to(bytes));
+            is_late = Instant::now() >= deadline;
+        }
+        Ok(true)
+    }
+
+    /// Returns the owners that are over their share, and the oldest file with records of theirs.
+    fn choose(&self, round: &Round<'_>) -> Option<(Source, BTreeSet<Owner>)> {
+        let retained = round.store.retained();
+        let mut total = Usage::default();
+        self.measured.values().chain(retained.files().map(|file| &file.usage)).for_each(|usage| total.add(usage));
+        let owners = total.over_share(round.capacity);
+        let archived = self.measured.iter().find(|(_, usage)| usage.has_any(&owners)).map(|(file, _)| {
+            let earliest = round.store.archive.blocks(*file).iter().map(|facts| facts.earliest).min();
+            (earliest.unwrap_or_default(), Source::Archive(*file))
+        });
+        let candidates = retained.files().filter(|file| file.usage.has_any(&owners));
+        let (_, source) =
+            candidates.map(|file| (file.earliest, Source::Retained(file.number))).chain(archived).min()?;
+        Some((source, owners))
+    }
+}
+
+/// Receives the blocks of an archive file. A damaged block has no run.
+type EachBlock<'a> = &'a mut dyn FnMut(&Facts, Option<&Run>) -> io::Result<()>;
+
+impl Round<'_> {
+    fn bytes(&self) -> u64 {
+        self.store.archive.bytes() + self.store.retained().bytes()
+    }
+
+    /// Locks searches out, since they could miss records that move between files.
+    fn lock_retained(&self) -> RwLockWriteGuard<'_, Retained> {
+        self.store.retained.write().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Deletes at most one expired file of each kind. Returns false if there is none.
+    fn delete_expired(&self) -> io::Result<bool> {
+        let retained =
+            self.store.retained().files().find(|file| (self.is_expired)(file.latest)).map(|file| file.number);
+        let archived = self.store.archive.oldest().filter(|(_, latest)| (self.is_expired)(*latest));
+        if let Some(number) = retained {
+            self.lock_retained().delete(number)?;
+        }
+        if let Some((file, _)) = archived {
+            self.store.archive.delete(file, self.catalog)?;
+        }
+        Ok(retained.is_some() || archived.is_some())
+    }
+
+    fn holds_own_head(&self, source: Source) -> bool {
+        let head = self.catalog.head(self.node);
+        let slot = head.and_then(|head| self.catalog.after(self.node, head.sequence.saturating_sub(1)));
+        matches!(slot, Some((Slot::Block { file, .. }, _)) if source == Source::Archive(file))
+    }
+
+    fn each_block(&self, file: u32, to: EachBlock<'_>) -> io::Result<()> {
+        for (block, facts) in (0..).zip(self.store.archive.blocks(file)) {
+            match self.store.archive.read(&self.store.terms.barrier, file, block) {
+                Ok(run) => to(&facts, run.as_ref())?,
+                Err(ArchiveError::Io(_, error)) if !is_damage(&error) => return Err(error),
+                Err(_) => to(&facts, None)?,
+            }
+        }
+        Ok(())
+    }
+
+    /// Deletes the records of `owners` from a file, and retains the others.
+    fn evict(&self, source: Source, owners: &BTreeSet<Owner>, report: &mut Report) -> io::Result<()> {
+        let mut retained = self.lock_retained();
+        let mut eviction = Eviction {
+            round: self,
+            retained: &mut retained,
+            owners,
+            survivors: Records::default(),
+            written: Vec::new(),
+            list: EvictionList::default(),
+            counts: BTreeMap::new(),
+        };
+        let prepared = eviction.prepare(source);
+        let Eviction { written, counts, .. } = eviction;
+        let merged = match prepared {
+            Ok(merged) => merged,
+            Err(error) => {
+                // Otherwise every retry would add another copy.
+                written.into_iter().try_for_each(|number| retained.delete(number))?;
+                return Err(error);
+            }
+        };
+        match source {
+            Source::Archive(file) => self.store.archive.delete(file, self.catalog)?,
+            Source::Retained(number) => retained.delete(number)?,
+        }
+        counts.into_iter().for_each(|(owner, count)| *report.evicted.entry(owner).or_default() += count);
+        merged.map_or(Ok(()), |number| retained.delete(number))
+    }
+}
+
+/// An eviction from one file, up to the point where the file can be deleted.
+struct Eviction<'a> {
+    round: &'a Round<'a>,
+    retained: &'a mut Retained,
+    owners: &'a BTreeSet<Owner>,
+    survivors: Records,
+    /// Numbers of the new retained files.
+    written: Vec<u64>,
+    list: EvictionList,
+    counts: BTreeMap<Owner, u64>,
+}
+
+impl Eviction<'_> {
+    /// Makes the survivors and the list durable. Returns the small file that was merged with the survivors, if any.
+    fn prepare(&mut self, source: Source) -> io::Result<Option<u64>> {
+        let round = self.round;
+        match source {
+            Source::Archive(file) => round.each_block(file, &mut |facts, run| self.sort_block(facts, run))?,
+            Source::Retained(number) => {
+                for (node, sequence, message) in self.read(number)?.iter() {
+                    self.sort(node, sequence, message)?;
+                }
+            }
+        }
+        let merged = self.small_neighbour(source);
+        if let Some(number) = merged {
+            for (node, sequence, message) in self.read(number)?.iter() {
+                self.keep(node, sequence, message)?;
+            }
+        }
+        self.flush()?;
+        round.store.evictions.add(&round.store.terms.barrier, &self.list)?;
+        Ok(merged)
+    }
+
+    /// Reads a retained file. A damaged one has no records, so that it cannot block eviction permanently.
+    fn read(&self, number: u64) -> io::Result<Records> {
+        match self.retained.read(&self.round.store.terms.barrier, number) {
+            Err(error) if is_damage(&error) => {
+                tracing::error!(%error, number, "a damaged file of retained audit records is dropped");
+                Ok(Records::default())
+            }
+            records => records,
+        }
+    }
+
+    /// Returns the small retained file that is closest in time to the pending survivors. Without merging, a quiet
+    /// account would pay for one file for each record that stood between those of a flood.
+    fn small_neighbour(&self, source: Source) -> Option<u64> {
+        let (_, _, first) = self.survivors.iter().next()?;
+        let is_other = |number| source != Source::Retained(number) && !self.written.contains(&number);
+        let small = self.retained.files().filter(|file| file.body_bytes < SMALL_FILE_BYTES && is_other(file.number));
+        small.min_by_key(|file| file.latest.as_millis().abs_diff(time(first).as_millis())).map(|file| file.number)
+    }
+
+    fn sort_block(&mut self, facts: &Facts, run: Option<&Run>) -> io::Result<()> {
+        let unreadable = if run.is_some() { 0 } else { facts.count };
+        let (earliest_ms, latest_ms) = (facts.earliest.as_millis(), facts.latest.as_millis());
+        let span = Evicted { first: facts.first, last: facts.last(), records: unreadable, earliest_ms, latest_ms };
+        self.list.add(facts.node, span);
+        let mut frames = run.into_iter().flat_map(Run::frames);
+        frames.try_for_each(|(sequence, frame)| self.sort(facts.node, sequence, message(frame)))
+    }
+
+    fn sort(&mut self, node: NodeId, sequence: u64, message: &[u8]) -> io::Result<()> {
+        let owner = Owner::of(message);
+        if !self.owners.contains(&owner) {
+            return self.keep(node, sequence, message);
+        }
+        let at = time(message).as_millis();
+        self.list.add(node, Evicted { first: sequence, last: sequence, records: 1, earliest_ms: at, latest_ms: at });
+        *self.counts.entry(owner).or_default() += 1;
+        Ok(())
+    }
+
+    fn keep(&mut self, node: NodeId, sequence: u64, message: &[u8]) -> io::Result<()> {
+        self.survivors.push(node, sequence, message);
+        if self.survivors.bytes() >= FILE_BYTES { self.flush() } else { Ok(()) }
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        let records = std::mem::take(&mut self.survivors);
+        if records.bytes() > 0 {
+            self.written.push(self.retained.write(&self.round.store.terms.barrier, &records)?);
+        }
+        Ok(())
+    }
+}

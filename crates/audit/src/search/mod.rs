@@ -1,0 +1,4 @@
+//! Searching the trail: the query types, and the scan that evaluates a query.
+
+pub(crate) mod query;
+pub(crate) mod scan;

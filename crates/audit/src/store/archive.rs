@@ -1,0 +1,389 @@
+//! The archive: older records in blocks, compressed, in files that never change.
+//!
+//! A file is `magic | block... | index | table | trailer`. A block is a run of two thousand records or more, compressed
+//! and sealed for its place. The table is sealed too, and says where everything stands. The trailer is the table's
+//! offset and length, eight little-endian bytes each, and the magic again. A file gets its name when all of it is
+//! durable, so none is ever torn.
+
+use std::collections::BTreeMap;
+use std::fs::{self, DirBuilder, File};
+use std::io::{self, BufWriter, Write};
+use std::os::unix::fs::{DirBuilderExt, FileExt};
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, PoisonError, RwLock};
+
+use key_service::{Barrier, SealedKind};
+use prost::Message;
+use types::{NodeId, Timestamp};
+
+use crate::record::schema as pb;
+use crate::search::query::Attribute;
+use crate::store::archive_index::{self, Index};
+use crate::store::catalog::{Catalog, Index as Entry};
+use crate::store::keys::replace;
+use crate::store::run::{Damaged, Facts, Head, Run, frames, message, place};
+
+const MAGIC: &[u8; 8] = b"conclad\n";
+const TRAILER_BYTES: u64 = 24;
+const EXTENSION: &str = ".trail";
+const NEW_FILE: &str = "new";
+/// Blocks of a file: a bit of the index for each.
+const BLOCKS: usize = 64;
+/// Records and bytes after which a block ends. Names come again in larger blocks, and searches read more for each
+/// record.
+const BLOCK_RECORDS: u64 = 2_048;
+const BLOCK_BYTES: usize = 1 << 20;
+/// Bytes of a block in the clear: it ends with a whole run.
+const BLOCK_BYTES_LIMIT: usize = 2 << 20;
+/// Bytes of a table that are read.
+const TABLE_BYTES_LIMIT: u64 = 1 << 20;
+/// The fastest level of zstd. Higher ones gain little on records that are much alike.
+const LEVEL: i32 = 1;
+
+/// A file of the archive.
+#[derive(Debug)]
+struct ArchiveFile {
+    /// Offset and length of each block.
+    blocks: Vec<(u64, u64)>,
+    facts: Vec<Facts>,
+    ends: Vec<(NodeId, Head)>,
+    index: Index,
+    /// Entry of the log after those whose records are here.
+    end: Entry,
+    bytes: u64,
+}
+
+/// The files of a directory.
+#[derive(Debug)]
+pub(crate) struct Archive {
+    dir: PathBuf,
+    files: RwLock<BTreeMap<u32, Arc<ArchiveFile>>>,
+    /// Highest number of a file, also of one that is damaged.
+    newest: AtomicU32,
+    /// Names of the files that could not be opened.
+    unreadable: Vec<String>,
+}
+
+/// A file that cannot be read.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ArchiveError {
+    #[error("cannot read {}", .0.display())]
+    Io(PathBuf, #[source] io::Error),
+    #[error("{} is damaged", .0.display())]
+    Damaged(PathBuf, #[source] Damaged),
+}
+
+impl Archive {
+    /// Opens the files of a directory. Those that are damaged are told of and left out.
+    pub(crate) fn open(dir: &Path, barrier: &Barrier) -> io::Result<Self> {
+        DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
+        // What is left of a file that a crash cut off.
+        let _none = fs::remove_file(dir.join(NEW_FILE));
+        let (mut files, mut newest, mut unreadable) = (BTreeMap::new(), 0, Vec::new());
+        for entry in fs::read_dir(dir)? {
+            let name = entry?.file_name();
+            let Some(number) = name.to_str().and_then(|name| name.strip_suffix(EXTENSION)?.parse().ok()) else {
+                continue;
+            };
+            newest = newest.max(number);
+            match ArchiveFile::open(&dir.join(&name), number, barrier) {
+                Ok(file) => _ = files.insert(number, Arc::new(file)),
+                Err(error) => {
+                    tracing::error!(
+                        error = &error as &dyn std::error::Error,
+                        "a part of the audit trail cannot be searched"
+                    );
+                    unreadable.push(name_of(number));
+                }
+            }
+        }
+        Ok(Self { dir: dir.to_owned(), files: RwLock::new(files), newest: AtomicU32::new(newest), unreadable })
+    }
+
+    /// Returns the names of the files that were left out because they could not be opened.
+    pub(crate) fn unreadable(&self) -> &[String] {
+        &self.unreadable
+    }
+
+    fn files(&self) -> BTreeMap<u32, Arc<ArchiveFile>> {
+        self.files.read().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    fn file(&self, number: u32) -> Option<Arc<ArchiveFile>> {
+        self.files.read().unwrap_or_else(PoisonError::into_inner).get(&number).cloned()
+    }
+
+    fn path(&self, number: u32) -> PathBuf {
+        self.dir.join(name_of(number))
+    }
+
+    /// Adds all files to the catalog. Returns the first entry of the log that none of them holds.
+    pub(crate) fn catalog(&self, catalog: &Catalog) -> Entry {
+        let files = self.files();
+        files.iter().for_each(|(number, file)| catalog.archive(*number, &file.facts, &file.ends, 0));
+        files.values().map(|file| file.end).max().unwrap_or(0)
+    }
+
+    /// Bytes of all files.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.files.read().unwrap_or_else(PoisonError::into_inner).values().map(|file| file.bytes).sum()
+    }
+
+    /// Returns the size of each file.
+    pub(crate) fn sizes(&self) -> BTreeMap<u32, u64> {
+        self.files().into_iter().map(|(number, file)| (number, file.bytes)).collect()
+    }
+
+    /// Describes the blocks of a file, in order.
+    pub(crate) fn blocks(&self, number: u32) -> Vec<Facts> {
+        self.file(number).map(|file| file.facts.clone()).unwrap_or_default()
+    }
+
+    /// The oldest file, and the time of its latest record.
+    pub(crate) fn oldest(&self) -> Option<(u32, Timestamp)> {
+        let files = self.files.read().unwrap_or_else(PoisonError::into_inner);
+        let (number, file) = files.first_key_value()?;
+        Some((*number, file.facts.iter().map(|facts| facts.latest).max().unwrap_or_default()))
+    }
+
+    /// Deletes a file.
+    pub(crate) fn delete(&self, number: u32, catalog: &Catalog) -> io::Result<()> {
+        fs::remove_file(self.path(number))?;
+        self.files.write().unwrap_or_else(PoisonError::into_inner).remove(&number);
+        catalog.forget_file(number);
+        File::open(&self.dir)?.sync_all()
+    }
+
+    /// The blocks of a file that may have records with these attributes, a bit for each.
+    pub(crate) fn blocks_with(&self, number: u32, attributes: &[Attribute]) -> u64 {
+        let found = self.file(number).map(|file| file.index.blocks_with(&File::open(self.path(number))?, attributes));
+        // Without its index a file is searched whole.
+        found.transpose().ok().flatten().unwrap_or(u64::MAX)
+    }
+
+    /// Reads a block; `None` if its file has been deleted.
+    pub(crate) fn read(&self, barrier: &Barrier, number: u32, block: u32) -> Result<Option<Run>, ArchiveError> {
+        let Some(file) = self.file(number) else { return Ok(None) };
+        let at = usize::try_from(block).unwrap_or(usize::MAX);
+        let (Some((offset, length)), Some(facts)) = (file.blocks.get(at), file.facts.get(at)) else { return Ok(None) };
+        let path = self.path(number);
+        let sealed = match File::open(&path).and_then(|file| read_at(&file, *offset, *length)) {
+            Ok(sealed) => sealed,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            Err(error) => return Err(ArchiveError::Io(path, error)),
+        };
+        let run = open_block(barrier, facts, &sealed).map_err(|why| ArchiveError::Damaged(path, why))?;
+        Ok(Some(run))
+    }
+
+    /// Writes a new file with records of the log, as many as it takes. `next` gives the runs, with the entry after
+    /// each. The catalog has the records there afterwards.
+    pub(crate) fn add(
+        &self,
+        barrier: &Barrier,
+        catalog: &Catalog,
+        mut next: impl FnMut() -> Option<(Run, Entry)>,
+    ) -> io::Result<Option<Entry>> {
+        let Some(first) = next() else { return Ok(None) };
+        let mut runs = std::iter::once(first).chain(std::iter::from_fn(next));
+        let number = self.newest.load(Ordering::Relaxed) + 1;
+        let mut written = None;
+        replace(&self.dir, NEW_FILE, &name_of(number), |file| {
+            let mut writer = Writer::begin(barrier, number, file)?;
+            while !writer.is_full()
+                && let Some((run, end)) = runs.next()
+            {
+                writer.add(&run, end)?;
+            }
+            written = Some(writer.finish()?);
+            Ok(())
+        })?;
+        let Some(file) = written.map(Arc::new) else { return Ok(None) };
+        self.newest.store(number, Ordering::Relaxed);
+        // First, since whoever finds a block in the catalog reads it.
+        self.files.write().unwrap_or_else(PoisonError::into_inner).insert(number, Arc::clone(&file));
+        catalog.archive(number, &file.facts, &file.ends, file.end);
+        Ok(Some(file.end))
+    }
+}
+
+fn name_of(number: u32) -> String {
+    format!("{number:010}{EXTENSION}")
+}
+
+fn read_at(file: &File, offset: u64, length: u64) -> io::Result<Vec<u8>> {
+    let mut bytes = vec![0; usize::try_from(length).map_err(io::Error::other)?];
+    file.read_exact_at(&mut bytes, offset)?;
+    Ok(bytes)
+}
+
+fn open_block(barrier: &Barrier, facts: &Facts, sealed: &[u8]) -> Result<Run, Damaged> {
+    let packed = barrier.open(SealedKind::AuditBlock, &place(facts.node, facts.first), sealed)?;
+    let bytes = zstd::bulk::decompress(&packed, BLOCK_BYTES_LIMIT).map_err(|_| Damaged::Packed)?;
+    let run = Run::parse(facts.node, facts.first, bytes)?;
+    if run.facts == *facts { Ok(run) } else { Err(Damaged::Malformed) }
+}
+
+impl ArchiveFile {
+    fn open(path: &Path, number: u32, barrier: &Barrier) -> Result<Self, ArchiveError> {
+        let failed = |error| ArchiveError::Io(path.to_owned(), error);
+        let damaged = |why| ArchiveError::Damaged(path.to_owned(), why);
+        let file = File::open(path).map_err(failed)?;
+        let bytes = file.metadata().map_err(failed)?.len();
+        let trailer = bytes.checked_sub(TRAILER_BYTES).ok_or_else(|| damaged(Damaged::Malformed))?;
+        let trailer = read_at(&file, trailer, TRAILER_BYTES).map_err(failed)?;
+        let (fields, _) = trailer.as_chunks::<8>();
+        let [offset, length, magic] = fields else { return Err(damaged(Damaged::Malformed)) };
+        let (offset, length) = (u64::from_le_bytes(*offset), u64::from_le_bytes(*length));
+        if magic != MAGIC
+            || length > TABLE_BYTES_LIMIT
+            || offset.checked_add(length) != bytes.checked_sub(TRAILER_BYTES)
+        {
+            return Err(damaged(Damaged::Malformed));
+        }
+        let sealed = read_at(&file, offset, length).map_err(failed)?;
+        let table =
+            barrier.open(SealedKind::AuditTable, &number.to_le_bytes(), &sealed).map_err(|why| damaged(why.into()))?;
+        let table = pb::Table::decode(table.as_slice()).map_err(|_| damaged(Damaged::Malformed))?;
+        Self::of(table, bytes).ok_or_else(|| damaged(Damaged::Malformed))
+    }
+
+    fn of(table: pb::Table, bytes: u64) -> Option<Self> {
+        let facts = |block: &pb::Block| Facts {
+            node: NodeId(block.node),
+            first: block.first,
+            count: block.count,
+            earliest: Timestamp::from_millis(block.earliest_ms),
+            latest: Timestamp::from_millis(block.latest_ms),
+        };
+        let end = |end: &pb::ChainEnd| {
+            Some((NodeId(end.node), Head { sequence: end.sequence, hash: end.hash.as_slice().try_into().ok()? }))
+        };
+        let key = table.index_key.as_slice().try_into().ok()?;
+        Some(Self {
+            blocks: table.blocks.iter().map(|block| (block.offset, block.length)).collect(),
+            facts: table.blocks.iter().map(facts).collect(),
+            ends: table.ends.iter().map(end).collect::<Option<_>>()?,
+            index: Index { key, offset: table.index_offset, pairs: table.index_pairs },
+            end: table.end,
+            bytes,
+        })
+    }
+}
+
+/// A file as it is written.
+struct Writer<'a> {
+    barrier: &'a Barrier,
+    number: u32,
+    file: BufWriter<&'a mut File>,
+    offset: u64,
+    table: pb::Table,
+    index: archive_index::Builder,
+    /// The block that each node's records go to.
+    open: BTreeMap<NodeId, Collected>,
+    /// The last block of each node that is written.
+    last: BTreeMap<NodeId, Run>,
+}
+
+/// Records of a node that follow each other.
+struct Collected {
+    /// Number of the first one.
+    first: u64,
+    count: u64,
+    /// The bytes of their run.
+    bytes: Vec<u8>,
+}
+
+impl<'a> Writer<'a> {
+    fn begin(barrier: &'a Barrier, number: u32, file: &'a mut File) -> io::Result<Self> {
+        let key = key_service::random();
+        let mut writer = Self {
+            barrier,
+            number,
+            file: BufWriter::new(file),
+            offset: 0,
+            table: pb::Table { index_key: Vec::from(key), ..pb::Table::default() },
+            index: archive_index::Builder::new(key),
+            open: BTreeMap::new(),
+            last: BTreeMap::new(),
+        };
+        writer.write(MAGIC)?;
+        Ok(writer)
+    }
+
+    fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
+        self.offset += bytes.len() as u64;
+        self.file.write_all(bytes)
+    }
+
+    /// Tells whether the file might not have a block for the next run.
+    fn is_full(&self) -> bool {
+        self.table.blocks.len() + self.open.len() + 1 >= BLOCKS
+    }
+
+    /// Adds a run, and the entry of the log after it.
+    fn add(&mut self, run: &Run, end: Entry) -> io::Result<()> {
+        let (node, before) = (run.facts.node, run.before());
+        if self.open.get(&node).is_some_and(|open| open.first + open.count != run.facts.first) {
+            // A gap in the chain.
+            self.close(node)?;
+        }
+        let open = self.open.entry(node).or_insert_with(|| {
+            let mut bytes = Vec::with_capacity(BLOCK_BYTES_LIMIT);
+            bytes.extend_from_slice(&before.hash);
+            Collected { first: run.facts.first, count: 0, bytes }
+        });
+        open.count += run.facts.count;
+        open.bytes.extend_from_slice(run.frame_bytes());
+        if open.count >= BLOCK_RECORDS || open.bytes.len() >= BLOCK_BYTES {
+            self.close(node)?;
+        }
+        self.table.end = end;
+        Ok(())
+    }
+
+    /// Writes the open block of a node.
+    fn close(&mut self, node: NodeId) -> io::Result<()> {
+        let Some(open) = self.open.remove(&node) else { return Ok(()) };
+        let run = Run::parse(node, open.first, open.bytes).map_err(io::Error::other)?;
+        self.index.add(self.table.blocks.len(), frames(run.frame_bytes()).map(message));
+        let packed = zstd::bulk::compress(run.bytes(), LEVEL)?;
+        let Facts { first, count, earliest, latest, .. } = run.facts;
+        let sealed = self.barrier.seal(SealedKind::AuditBlock, &place(node, first), &packed);
+        self.table.blocks.push(pb::Block {
+            node: node.0,
+            first,
+            count,
+            earliest_ms: earliest.as_millis(),
+            latest_ms: latest.as_millis(),
+            offset: self.offset,
+            length: sealed.len() as u64,
+        });
+        self.last.insert(node, run);
+        self.write(&sealed)
+    }
+
+    /// Writes what is left, and the table.
+    fn finish(mut self) -> io::Result<ArchiveFile> {
+        for node in self.open.keys().copied().collect::<Vec<_>>() {
+            self.close(node)?;
+        }
+        for (node, last) in std::mem::take(&mut self.last) {
+            let Head { sequence, hash } = last.after();
+            self.table.ends.push(pb::ChainEnd { node: node.0, sequence, hash: hash.to_vec() });
+        }
+        (self.table.index_offset, self.table.index_pairs) = (self.offset, self.index.pairs());
+        let index = self.index.bytes();
+        self.write(&index)?;
+        let offset = self.offset;
+        let table = std::mem::take(&mut self.table);
+        let sealed = self.barrier.seal(SealedKind::AuditTable, &self.number.to_le_bytes(), &table.encode_to_vec());
+        self.write(&sealed)?;
+        self.write(&offset.to_le_bytes())?;
+        self.write(&(sealed.len() as u64).to_le_bytes())?;
+        self.write(MAGIC)?;
+        self.file.flush()?;
+        ArchiveFile::of(table, self.offset).ok_or_else(|| io::ErrorKind::InvalidData.into())
+    }
+}

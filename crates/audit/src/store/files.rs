@@ -1,0 +1,465 @@
+//! The files of a trail, and everything that is read from them.
+//!
+//! ```text
+//! terms         the terms that everything else is sealed under, see `keys`
+//! log/          the newest runs, an entry each
+//! archive/      the older ones, see `archive`
+//! retained/     records whose archive file was evicted, see `retained`
+//! evictions     the list of evictions, see `evictions`
+//! damaged-N/    files that could not be read, and segments of the log with entries that could not
+//! ```
+
+use std::fs::{self, DirBuilder, File};
+use std::io;
+use std::os::unix::fs::DirBuilderExt;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, mpsc};
+
+use key_service::Barrier;
+use storage::log::{LogEntry, LogError, LogId, LogOptions, LogStore, SegmentLog};
+use types::{NodeId, limits};
+
+use crate::retention::enforce::Retention;
+use crate::retention::eviction_log::Evictions;
+use crate::retention::retained::Retained;
+use crate::store::archive::{Archive, ArchiveError};
+use crate::store::catalog::{Catalog, Index, Slot};
+use crate::store::keys::{OwnTerms, TermsError};
+use crate::store::run::{Damaged, Facts, Run};
+use crate::store::salvage::put_into_place;
+use crate::write::intents::{self, Unfinished};
+
+pub(crate) const LOG: &str = "log";
+pub(crate) const ARCHIVE: &str = "archive";
+pub(crate) const RETAINED: &str = "retained";
+/// Extension of a segment of the log.
+const SEGMENT: &str = "log";
+/// Entries that are read at once.
+const ENTRIES_AT_ONCE: Index = 64;
+/// Tries to read a run that is moved meanwhile.
+const TRIES: usize = 100;
+/// Bytes of records that are kept in memory for searches and peers.
+const CACHE_BYTES: usize = 4 << 20;
+/// Size of the log segment that is added to a trail which is only read.
+const IDLE_SEGMENT_BYTES: u64 = 1 << 20;
+
+/// The files of a trail.
+#[derive(Debug)]
+pub(crate) struct Store {
+    pub(crate) log: SegmentLog,
+    pub(crate) terms: Arc<OwnTerms>,
+    pub(crate) archive: Archive,
+    pub(crate) retained: RwLock<Retained>,
+    pub(crate) evictions: Evictions,
+    pub(crate) retention: Mutex<Retention>,
+    /// True if the log ended before the archive does: later records than those of the archive were lost with it.
+    pub(crate) has_lost_log: bool,
+    /// Requests of this node that had begun before it was opened, and have no record of their end.
+    pub(crate) unfinished: Unfinished,
+    dir: PathBuf,
+    /// Held while the log is shortened.
+    archiving: Mutex<()>,
+    /// Folder of the segments that had damaged entries since the store was opened.
+    aside: Mutex<Option<PathBuf>>,
+}
+
+/// Result of a step that shortens the log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Archived {
+    /// No entry could go.
+    Nothing,
+    /// Entries went to the archive.
+    Entries,
+    /// The oldest entry was damaged. It is set aside, with so many records.
+    Damaged(u64),
+}
+
+/// Files that cannot be opened.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum OpenError {
+    #[error("the log of the audit trail cannot be opened")]
+    Log(#[from] LogError),
+    #[error("the log of the audit trail cannot be read")]
+    Read(#[source] io::Error),
+    #[error("entry {0} of the audit trail is damaged")]
+    Damaged(Index, #[source] Damaged),
+    #[error("the terms of the audit trail cannot be opened")]
+    Terms(#[from] TermsError),
+    #[error("cannot use {}", .0.display())]
+    Io(PathBuf, #[source] io::Error),
+    #[error("the disk has {free} bytes left, and the audit trail needs {needed}")]
+    Space { free: u64, needed: u64 },
+}
+
+/// Files that will never open.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Fault {
+    /// Some of those of the log.
+    Log,
+    /// All of them, because their terms are lost.
+    All,
+}
+
+impl OpenError {
+    /// The files at fault, if it is theirs.
+    pub(crate) fn fault(&self) -> Option<Fault> {
+        match self {
+            Self::Log(LogError::Corrupt { .. } | LogError::Foreign { .. }) | Self::Damaged(..) => Some(Fault::Log),
+            Self::Read(error) if error.kind() == io::ErrorKind::InvalidData => Some(Fault::Log),
+            Self::Terms(TermsError::Open(..) | TermsError::Foreign(_)) => Some(Fault::All),
+            Self::Terms(TermsError::Io(_, error)) if error.kind() == io::ErrorKind::InvalidData => Some(Fault::All),
+            _ => None,
+        }
+    }
+
+    /// The barrier term without which the files do not open, if that is the reason.
+    pub(crate) fn awaited_term(&self) -> Option<u32> {
+        match self {
+            Self::Terms(TermsError::Awaited(_, term)) => Some(*term),
+            _ => None,
+        }
+    }
+}
+
+impl From<OpenError> for io::Error {
+    fn from(error: OpenError) -> Self {
+        let kind = match &error {
+            OpenError::Space { .. } => io::ErrorKind::StorageFull,
+            OpenError::Log(LogError::Io { source, .. }) => source.kind(),
+            OpenError::Read(error) | OpenError::Io(_, error) | OpenError::Terms(TermsError::Io(_, error)) => {
+                error.kind()
+            }
+            _ => io::ErrorKind::InvalidData,
+        };
+        Self::new(kind, error)
+    }
+}
+
+impl Store {
+    /// Opens the files in `dir`, or makes empty ones, and reads into the catalog what they have. Returns also the index
+    /// of the next entry.
+    pub(crate) fn open(
+        dir: &Path,
+        node: NodeId,
+        cluster: Arc<Barrier>,
+        segment_bytes: u64,
+        catalog: &Catalog,
+    ) -> Result<(Self, Index), OpenError> {
+        let failed = |error| OpenError::Io(dir.to_owned(), error);
+        DirBuilder::new().recursive(true).mode(0o700).create(dir).map_err(failed)?;
+        let cluster_id = cluster.cluster();
+        let terms = Arc::new(OwnTerms::open(dir, node, cluster)?);
+        let sizes = LogOptions { segment_bytes, cache_bytes: CACHE_BYTES, ..LogOptions::default() };
+        put_into_place(dir).map_err(failed)?;
+        let log = SegmentLog::open_with(&dir.join(LOG), cluster_id, node, sizes)?;
+        let archive = Archive::open(&dir.join(ARCHIVE), &terms.barrier).map_err(failed)?;
+        let retained = RwLock::new(Retained::open(&dir.join(RETAINED), &terms.barrier).map_err(failed)?);
+        let evictions = Evictions::open(dir, &terms.barrier).map_err(failed)?;
+        catalog.clear();
+        let archived = archive.catalog(catalog);
+        let has_lost_log = log.state().last.map_or(0, |last| last.index + 1) < archived;
+        let (dir, aside, unfinished) = (dir.to_owned(), Mutex::default(), Unfinished::default());
+        let (archiving, retention) = (Mutex::default(), Mutex::default());
+        let mut store = Self {
+            log,
+            terms,
+            archive,
+            retained,
+            evictions,
+            retention,
+            has_lost_log,
+            unfinished,
+            dir,
+            archiving,
+            aside,
+        };
+        if has_lost_log || store.first() < archived {
+            // The log goes on after the archive, or a crash came before the entries there were deleted.
+            store.purge(node, archived).map_err(OpenError::Read)?;
+        }
+        store.unfinished = store.catalog_log(node, catalog)?;
+        let next = store.next();
+        Ok((store, next))
+    }
+
+    /// Opens the trail of a node that is not running, and returns that node.
+    pub(crate) fn open_existing(
+        dir: &Path,
+        cluster: Arc<Barrier>,
+        catalog: &Catalog,
+    ) -> Result<(NodeId, Self), OpenError> {
+        let node = OwnTerms::node(dir)?;
+        Ok((node, Self::open(dir, node, cluster, IDLE_SEGMENT_BYTES, catalog)?.0))
+    }
+
+    /// Returns the retained files. No eviction runs while the guard is held.
+    pub(crate) fn retained(&self) -> RwLockReadGuard<'_, Retained> {
+        self.retained.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Index of the first entry of the log, or of the next one if there is none.
+    pub(crate) fn first(&self) -> Index {
+        self.log.state().purged.map_or(0, |purged| purged.index + 1)
+    }
+
+    /// Index of the next entry.
+    pub(crate) fn next(&self) -> Index {
+        self.log.state().last.map_or(0, |last| last.index + 1)
+    }
+
+    /// Deletes the entries before `end`. The log goes on there if it has not come so far.
+    pub(crate) fn purge(&self, node: NodeId, end: Index) -> io::Result<()> {
+        match end.checked_sub(1) {
+            Some(index) => self.log.purge(LogId { term: 0, leader: node, index }),
+            None => Ok(()),
+        }
+    }
+
+    /// Reads the log into the catalog. Returns the beginnings of requests of `this` node that have no end.
+    fn catalog_log(&self, this: NodeId, catalog: &Catalog) -> Result<Unfinished, OpenError> {
+        let (mut next, end) = (self.first(), self.next());
+        let mut unfinished = Unfinished::default();
+        while next < end {
+            let entries = self.log.read(next..end, limits::LOG_READ_BYTES).map_err(OpenError::Read)?;
+            let Some(last) = entries.last() else { break };
+            next = last.id.index + 1;
+            for entry in &entries {
+                let index = entry.id.index;
+                let damaged = |why| OpenError::Damaged(index, why);
+                if intents::are_in(&entry.id) {
+                    unfinished.begin(&self.terms.barrier, entry).map_err(damaged)?;
+                    continue;
+                }
+                let run = self.run(entry).map_err(damaged)?;
+                let (node, before) = (run.facts.node, run.before());
+                let known = catalog.head(node).filter(|head| head.sequence == before.sequence);
+                if known.is_some_and(|head| head != before) {
+                    tracing::error!(%node, first = run.facts.first, "records of the audit trail do not follow each other");
+                }
+                catalog.add(Slot::Entry(index), run.facts, run.after());
+                if node == this {
+                    unfinished.end(&run);
+                }
+            }
+        }
+        Ok(unfinished)
+    }
+
+    fn run(&self, entry: &LogEntry) -> Result<Run, Damaged> {
+        Run::open(&self.terms.barrier, entry.id.leader, entry.id.term, entry.payload.bytes())
+    }
+
+    /// Moves the oldest entries into a new file of the archive, as many as it takes of those before `end`. A damaged
+    /// entry ends the file. It is set aside by the next call, when it is the oldest one.
+    pub(crate) fn archive(&self, node: NodeId, catalog: &Catalog, end: Index) -> io::Result<Archived> {
+        let _alone = self.archiving.lock().unwrap_or_else(PoisonError::into_inner);
+        let (mut reader, mut index) = (Reader::new(self), self.first());
+        let mut failed = None;
+        let next = || {
+            while index < end {
+                match reader.run(index) {
+                    Ok(run) => {
+                        index += 1;
+                        if let Some(run) = run {
+                            return Some((run, index));
+                        }
+                    }
+                    Err(error) => {
+                        failed = Some(error);
+                        return None;
+                    }
+                }
+            }
+            None
+        };
+        let archived = self.archive.add(&self.terms.barrier, catalog, next)?;
+        if archived.is_some() || failed.is_none() && index > self.first() {
+            // Also the beginnings after the last run.
+            self.purge(node, index)?;
+            return Ok(Archived::Entries);
+        }
+        match failed {
+            None => Ok(Archived::Nothing),
+            Some(error) if error.is_damage() => {
+                let aside = self.keep_segments()?;
+                let records = catalog.forget_entry(index);
+                tracing::error!(
+                    error = &error as &dyn std::error::Error,
+                    index,
+                    records,
+                    aside = %aside.display(),
+                    "an entry of the audit trail is damaged, and its segment is kept there"
+                );
+                self.purge(node, index + 1)?;
+                Ok(Archived::Damaged(records))
+            }
+            Some(error) => Err(io::Error::other(error)),
+        }
+    }
+
+    /// Links the segments of the log into a folder where nothing deletes them. Returns the folder.
+    fn keep_segments(&self) -> io::Result<PathBuf> {
+        let mut aside = self.aside.lock().unwrap_or_else(PoisonError::into_inner);
+        let kept = match aside.take() {
+            Some(kept) => kept,
+            None => new_aside(&self.dir)?,
+        };
+        *aside = Some(kept.clone());
+        let folder = kept.join(LOG);
+        DirBuilder::new().recursive(true).mode(0o700).create(&folder)?;
+        for entry in fs::read_dir(self.dir.join(LOG))? {
+            let path = entry?.path();
+            let is_segment = path.extension().is_some_and(|extension| extension == SEGMENT);
+            let Some(name) = path.file_name().filter(|_| is_segment) else { continue };
+            match fs::hard_link(&path, folder.join(name)) {
+                // The archive has all of the segment, or an earlier entry was damaged too.
+                Err(error) if [io::ErrorKind::NotFound, io::ErrorKind::AlreadyExists].contains(&error.kind()) => {}
+                linked => linked?,
+            }
+        }
+        [&folder, &kept, &self.dir].into_iter().try_for_each(|dir| File::open(dir)?.sync_all())?;
+        Ok(kept)
+    }
+}
+
+/// Waits until all that a log was told is on the disk.
+pub(crate) fn sync(log: &SegmentLog) -> io::Result<()> {
+    append_durably(log, Vec::new())
+}
+
+/// Appends entries, and waits until they are on the disk.
+pub(crate) fn append_durably(log: &SegmentLog, entries: Vec<LogEntry>) -> io::Result<()> {
+    let (done, synced) = mpsc::channel();
+    log.append(entries, Box::new(move |result| _ = done.send(result)));
+    synced.recv().map_err(io::Error::other)?
+}
+
+/// Moves all files to where nothing touches them. Returns that place.
+pub(crate) fn set_aside(dir: &Path) -> Result<PathBuf, OpenError> {
+    let aside = new_aside(dir)?;
+    let failed = |error| OpenError::Io(aside.clone(), error);
+    for name in [LOG, ARCHIVE, RETAINED, Evictions::FILE, OwnTerms::FILE] {
+        match fs::rename(dir.join(name), aside.join(name)) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(failed(error)),
+            _ => {}
+        }
+    }
+    Ok(aside)
+}
+
+/// Makes a folder for damaged files.
+pub(crate) fn new_aside(dir: &Path) -> Result<PathBuf, OpenError> {
+    let aside = (1..u32::MAX).map(|number| dir.join(format!("damaged-{number}"))).find(|path| !path.exists());
+    let aside = aside.unwrap_or_else(|| dir.join("damaged"));
+    match DirBuilder::new().mode(0o700).create(&aside) {
+        Ok(()) => Ok(aside),
+        Err(error) => Err(OpenError::Io(aside, error)),
+    }
+}
+
+/// A run that cannot be read.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ReadError {
+    #[error("the log of the audit trail cannot be read")]
+    Log(#[from] io::Error),
+    #[error("records of the audit trail are damaged")]
+    Damaged(#[from] Damaged),
+    #[error(transparent)]
+    Archive(#[from] ArchiveError),
+    #[error("other records are in the place of some of the audit trail")]
+    Other,
+}
+
+impl ReadError {
+    /// Tells whether the records are lost. Any other error may be gone at the next try.
+    pub(crate) fn is_damage(&self) -> bool {
+        match self {
+            Self::Log(error) | Self::Archive(ArchiveError::Io(_, error)) => {
+                [io::ErrorKind::InvalidData, io::ErrorKind::UnexpectedEof].contains(&error.kind())
+            }
+            Self::Damaged(_) | Self::Archive(ArchiveError::Damaged(..)) | Self::Other => true,
+        }
+    }
+}
+
+/// Reads runs, some entries at once.
+pub(crate) struct Reader<'a> {
+    store: &'a Store,
+    entries: Vec<LogEntry>,
+}
+
+impl<'a> Reader<'a> {
+    pub(crate) const fn new(store: &'a Store) -> Self {
+        Self { store, entries: Vec::new() }
+    }
+
+    /// Reads a run; `None` if it was deleted or moved meanwhile.
+    pub(crate) fn read(&mut self, slot: Slot, facts: &Facts) -> Result<Option<Run>, ReadError> {
+        let run = match slot {
+            Slot::Block { file, block } => self.store.archive.read(&self.store.terms.barrier, file, block)?,
+            Slot::Entry(index) => match self.run(index) {
+                Ok(run) => run,
+                Err(ReadError::Log(error)) if error.kind() == io::ErrorKind::NotFound => None,
+                Err(error) => return Err(error),
+            },
+        };
+        match run {
+            Some(run) if run.facts != *facts => Err(ReadError::Other),
+            run => Ok(run),
+        }
+    }
+
+    /// Reads the first run of a node that has a record after that number; `None` if there is none.
+    pub(crate) fn after(&mut self, catalog: &Catalog, node: NodeId, sequence: u64) -> Result<Option<Run>, ReadError> {
+        for _ in 0..TRIES {
+            let Some((slot, facts)) = catalog.after(node, sequence) else { return Ok(None) };
+            if let Some(run) = self.read(slot, &facts)? {
+                return Ok(Some(run));
+            }
+            // It has just been moved to the archive, or deleted.
+        }
+        Err(ReadError::Other)
+    }
+
+    /// Does the same, and goes on after runs that are damaged. `pass` learns of each.
+    pub(crate) fn readable_after(
+        &mut self,
+        catalog: &Catalog,
+        node: NodeId,
+        mut sequence: u64,
+        mut pass: impl FnMut(&Facts, &ReadError),
+    ) -> Result<Option<Run>, ReadError> {
+        loop {
+            let Some((_, facts)) = catalog.after(node, sequence) else { return Ok(None) };
+            match self.after(catalog, node, sequence) {
+                Err(error) if error.is_damage() => pass(&facts, &error),
+                run => return run,
+            }
+            sequence = facts.last();
+        }
+    }
+
+    /// Reads the run of an entry; `None` if it holds beginnings.
+    fn run(&mut self, index: Index) -> Result<Option<Run>, ReadError> {
+        let store = self.store;
+        let entry = self.entry(index)?;
+        Ok(if intents::are_in(&entry.id) { None } else { Some(store.run(entry)?) })
+    }
+
+    /// Reads an entry, with those around it.
+    fn entry(&mut self, index: Index) -> io::Result<&LogEntry> {
+        let at = |entries: &[LogEntry]| entries.binary_search_by_key(&index, |entry| entry.id.index).ok();
+        if at(&self.entries).is_none() {
+            let from = index - index % ENTRIES_AT_ONCE;
+            let together = self.store.log.read(from..from + ENTRIES_AT_ONCE, limits::LOG_READ_BYTES);
+            // One that is damaged must not hide the others.
+            self.entries = together.unwrap_or_default();
+        }
+        if at(&self.entries).is_none() {
+            // Those before it were too many bytes, or one of them cannot be read.
+            self.entries = self.store.log.read(index..index + 1, limits::LOG_READ_BYTES)?;
+        }
+        let found = at(&self.entries).and_then(|at| self.entries.get(at));
+        found.ok_or_else(|| io::ErrorKind::NotFound.into())
+    }
+}

@@ -1,0 +1,145 @@
+//! The rescue of a damaged log: every entry that can still be read goes into a new one.
+//!
+//! Entries keep their indexes, since the archive names the one that it ends before. A blank stands for each that is
+//! lost. The last records may be among those, and other nodes may have them. So the new log ends with a new chain,
+//! whose first record tells of the gap.
+//!
+//! The new log is made beside the damaged one, and is put into its place when it is whole.
+
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use key_service::Barrier;
+use storage::log::{LogEntry, LogId, LogOptions, LogStore, SegmentLog, salvage};
+use types::NodeId;
+
+use crate::record::Record;
+use crate::store::archive::Archive;
+use crate::store::catalog::{Catalog, Index, Slot};
+use crate::store::files::{ARCHIVE, LOG, OpenError, new_aside, sync};
+use crate::store::keys::OwnTerms;
+use crate::store::run::{Head, Run, push_record};
+use crate::write::intents::{self, Unfinished};
+
+/// Folder of the new log until it is whole.
+const RESCUED: &str = "rescued";
+/// Entries that may be missing between two others. More are the sign of an index that is wrong.
+const MOST_MISSING: Index = 1 << 20;
+
+/// Puts a new log into the place of the one in `dir`, which nobody has open. `end` gives the head of the new chain, and
+/// the record that so many are missing. Returns the folder where the damaged log is kept.
+pub(crate) fn rescue(
+    dir: &Path,
+    node: NodeId,
+    cluster: Arc<Barrier>,
+    segment_bytes: u64,
+    catalog: &Catalog,
+    end: impl FnOnce(u64) -> (Head, Record),
+) -> Result<PathBuf, OpenError> {
+    let (damaged, rescued) = (dir.join(LOG), dir.join(RESCUED));
+    remove(&rescued).map_err(failed(&rescued))?;
+    let cluster_id = cluster.cluster();
+    let terms = OwnTerms::open(dir, node, cluster)?;
+    let archive = Archive::open(&dir.join(ARCHIVE), &terms.barrier).map_err(failed(dir))?;
+    catalog.clear();
+    let next = archive.catalog(catalog);
+    let copied = || -> Result<(), OpenError> {
+        let options = LogOptions { segment_bytes, ..LogOptions::default() };
+        let log = SegmentLog::open_with(&rescued, cluster_id, node, options)?;
+        if let Some(index) = next.checked_sub(1) {
+            log.purge(LogId { term: 0, leader: node, index }).map_err(OpenError::Read)?;
+        }
+        let mut new = NewLog { log, barrier: &terms.barrier, catalog, node, next, missing: 0 };
+        salvage(&damaged, cluster_id, node, &mut |entry| new.take(entry))?;
+        new.finish(end).map_err(OpenError::Read)
+    };
+    if let Err(error) = copied() {
+        // A part of it would take space from others.
+        let _gone = remove(&rescued);
+        return Err(error);
+    }
+    let aside = new_aside(dir)?;
+    fs::rename(&damaged, aside.join(LOG)).map_err(failed(&damaged))?;
+    put_into_place(dir).map_err(failed(dir))?;
+    Ok(aside)
+}
+
+/// Gives a log that was rescued its name, if a crash came before. It is whole, since the damaged one is gone.
+pub(crate) fn put_into_place(dir: &Path) -> io::Result<()> {
+    let (log, rescued) = (dir.join(LOG), dir.join(RESCUED));
+    if log.exists() || !rescued.exists() {
+        return Ok(());
+    }
+    fs::rename(rescued, log)?;
+    File::open(dir)?.sync_all()
+}
+
+fn failed(path: &Path) -> impl FnOnce(io::Error) -> OpenError + use<> {
+    let path = path.to_owned();
+    move |error| OpenError::Io(path, error)
+}
+
+fn remove(folder: &Path) -> io::Result<()> {
+    match fs::remove_dir_all(folder) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
+        _ => Ok(()),
+    }
+}
+
+/// The new log while it is filled.
+struct NewLog<'a> {
+    log: SegmentLog,
+    barrier: &'a Barrier,
+    /// Records that the trail has so far.
+    catalog: &'a Catalog,
+    node: NodeId,
+    next: Index,
+    /// Records that are missing so far.
+    missing: u64,
+}
+
+impl NewLog<'_> {
+    /// Takes an entry, unless the archive has it or it is damaged.
+    fn take(&mut self, entry: LogEntry) {
+        let index = entry.id.index;
+        if !(self.next..self.next.saturating_add(MOST_MISSING)).contains(&index) || !self.is_good(&entry) {
+            return;
+        }
+        while self.next < index {
+            self.push(intents::blank(self.node, self.next));
+        }
+        self.push(entry);
+    }
+
+    fn is_good(&mut self, entry: &LogEntry) -> bool {
+        if intents::are_in(&entry.id) {
+            return Unfinished::default().begin(self.barrier, entry).is_ok();
+        }
+        let Ok(run) = Run::open(self.barrier, entry.id.leader, entry.id.term, entry.payload.bytes()) else {
+            return false;
+        };
+        let before = run.before();
+        if let Some(known) = self.catalog.head(run.facts.node).filter(|_| !before.begins_chain()) {
+            self.missing += before.sequence.saturating_sub(known.sequence);
+        }
+        self.catalog.add(Slot::Entry(entry.id.index), run.facts, run.after());
+        true
+    }
+
+    fn push(&mut self, entry: LogEntry) {
+        self.next = entry.id.index + 1;
+        // An error shows at the end: after one, every later change fails.
+        self.log.append(vec![entry], Box::new(|_| {}));
+    }
+
+    fn finish(mut self, end: impl FnOnce(u64) -> (Head, Record)) -> io::Result<()> {
+        let ((head, gap), mut frames) = (end(self.missing), Vec::new());
+        push_record(&mut frames, &gap);
+        for (run, _) in Run::cut(self.node, head, &frames) {
+            self.push(run.entry(self.barrier, self.next));
+        }
+        sync(&self.log)
+    }
+}

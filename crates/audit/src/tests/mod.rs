@@ -1,0 +1,806 @@
+//! The trail on disk: what it promises across reopening, damage and lost disks.
+
+mod backup;
+mod retention;
+mod witness;
+
+use std::fs;
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::time::{Duration, Instant};
+
+use key_service::Barrier;
+use tempfile::TempDir;
+use types::{ClusterId, NodeId, Timestamp, TrailChain};
+
+use crate::fixtures::read;
+use crate::{
+    Anchor, Attribute, Head, MemoryTrail, NodeTrail, Page, Place, Record, Search, Ticket, Trail, TrailOptions,
+    Unavailable,
+};
+
+const SEGMENT_BYTES: u64 = 256 << 10;
+/// Time for what the keeper does by itself.
+const PATIENCE: Duration = Duration::from_secs(20);
+
+/// A directory in memory where there is one, and the cluster of its node.
+struct Home {
+    dir: TempDir,
+    cluster: Arc<Barrier>,
+    node: NodeId,
+    log_bytes: u64,
+    archive_bytes: u64,
+    now: fn() -> Timestamp,
+}
+
+impl Home {
+    fn new() -> Self {
+        let memory = Path::new("/dev/shm");
+        let dir = if memory.is_dir() { TempDir::new_in(memory) } else { TempDir::new() }.unwrap();
+        let cluster = Arc::new(Barrier::ephemeral(ClusterId([7; 16])));
+        let now = || Timestamp::from_millis(1_000_000);
+        Self { dir, cluster, node: NodeId(3), log_bytes: u64::MAX, archive_bytes: u64::MAX, now }
+    }
+
+    /// The home of another node of the same cluster.
+    fn of_peer(&self) -> Self {
+        Self { cluster: Arc::clone(&self.cluster), node: NodeId(4), ..Self::new() }
+    }
+
+    fn audit(&self) -> PathBuf {
+        self.dir.path().join("audit")
+    }
+
+    fn open(&self) -> NodeTrail {
+        let options = TrailOptions {
+            segment_bytes: SEGMENT_BYTES,
+            log_bytes: self.log_bytes,
+            archive_bytes: self.archive_bytes,
+            days: 90,
+            region: "us-east-1".to_owned(),
+            now: self.now,
+        };
+        NodeTrail::open(self.audit(), self.node, Arc::clone(&self.cluster), options).unwrap()
+    }
+}
+
+fn all() -> Search {
+    Search {
+        account: None,
+        region: None,
+        attributes: Vec::new(),
+        from: Timestamp::ZERO,
+        until: Timestamp::from_millis(u64::MAX),
+        before: None,
+        limit: 1_000,
+    }
+}
+
+fn with(attribute: Attribute) -> Search {
+    Search { attributes: vec![attribute], ..all() }
+}
+
+async fn found(trail: &impl Trail, search: &Search) -> Vec<Record> {
+    trail.find(search).await.unwrap().records.into_iter().map(|located| located.record).collect()
+}
+
+async fn add(trail: &impl Trail, records: impl IntoIterator<Item = Record>) {
+    let tickets: Vec<_> = records.into_iter().map(|record| trail.add(record)).collect();
+    for ticket in tickets {
+        ticket.durable().await.unwrap();
+    }
+}
+
+/// Waits until `look` has something.
+async fn until<T>(what: &str, mut look: impl AsyncFnMut() -> Option<T>) -> T {
+    let began = Instant::now();
+    loop {
+        if let Some(seen) = look().await {
+            return seen;
+        }
+        assert!(began.elapsed() < PATIENCE, "{what}");
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
+}
+
+#[tokio::test]
+async fn searches_of_one_account_do_not_block_another() {
+    let home = Home::new();
+    let trail = home.open();
+    let greedy = types::AccountId::from_number(7);
+    let _slots: Vec<_> = std::iter::from_fn(|| trail.search_slots().try_acquire(greedy, 1).ok()).collect();
+    let search = Search { account: Some(crate::fixtures::account()), ..all() };
+    tokio::time::timeout(PATIENCE, trail.find(&search)).await.unwrap().unwrap();
+}
+
+#[tokio::test]
+async fn durable_records_are_there_after_a_start_and_the_chain_goes_on() {
+    let home = Home::new();
+    let mut expected = Vec::new();
+    for start in 0..4 {
+        let trail = home.open();
+        assert_eq!(found(&trail, &all()).await, expected);
+        let head = trail.head();
+        let new: Vec<Record> = (0..50).map(|number| read(start * 50 + number)).collect();
+        add(&trail, new.clone()).await;
+        assert_eq!(trail.head().unwrap().sequence, head.map_or(1_000 << 20, |head| head.sequence) + 50);
+        expected.splice(0..0, new.into_iter().rev());
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn records_of_many_requests_share_their_syncs() {
+    const CLIENTS: u64 = 24;
+    const READS: u64 = 100;
+    let home = Home::new();
+    let trail = Arc::new(home.open());
+    let under_way = Arc::new(AtomicUsize::new(0));
+    trail.heed(Arc::clone(&under_way));
+    let clients = (0..CLIENTS).map(|client| {
+        let (trail, under_way) = (Arc::clone(&trail), Arc::clone(&under_way));
+        tokio::spawn(async move {
+            for number in 0..READS {
+                under_way.fetch_add(1, Ordering::Relaxed);
+                // Others begin meanwhile, as they do while a request is served.
+                tokio::task::yield_now().await;
+                let ticket = trail.add(read(number * CLIENTS + client));
+                under_way.fetch_sub(1, Ordering::Relaxed);
+                ticket.durable().await.unwrap();
+            }
+        })
+    });
+    for client in clients.collect::<Vec<_>>() {
+        client.await.unwrap();
+    }
+    let mut search = Search { limit: 200, ..all() };
+    let (mut times, mut pages) = (Vec::new(), 0);
+    loop {
+        let Page { records, next } = trail.find(&search).await.unwrap();
+        times.extend(records.iter().map(|located| located.place.time.as_millis()));
+        pages += 1;
+        search.before = next;
+        if next.is_none() {
+            break;
+        }
+    }
+    assert!(times.iter().copied().eq((0..CLIENTS * READS).rev()), "each record once, newest first");
+    assert_eq!(pages, (CLIENTS * READS).div_ceil(200));
+    let batches = trail.batches();
+    assert!(batches <= CLIENTS * READS / 4, "{batches} syncs for {} records", CLIENTS * READS);
+}
+
+#[tokio::test]
+async fn a_flush_waits_for_records_that_nobody_waits_for() {
+    let home = Home::new();
+    let trail = home.open();
+    add(&trail, [read(0)]).await;
+    let first = trail.head().unwrap().sequence;
+    for round in 1..=20 {
+        (0..50).for_each(|number| drop(trail.add(read(number))));
+        trail.flush().durable().await.unwrap();
+        assert_eq!(trail.head().unwrap().sequence, first + round * 50);
+        trail.flush().durable().await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn figures_count_the_own_records() {
+    let home = Home::new();
+    let peer = home.of_peer();
+    let (trail, other) = (home.open(), peer.open());
+    for some in 1..=3 {
+        add(&trail, (0..10 * some).map(read)).await;
+    }
+    add(&other, (0..7).map(read)).await;
+    copy(&other, &trail).await;
+    let last = trail.head().unwrap().sequence;
+    assert_eq!([60, 59, 25, 1, 0].map(|count| trail.own_count_after(last - count)), [60, 59, 25, 1, 0]);
+    assert_eq!(trail.own_count_after(0), 60);
+    let figures = until("records wait", async || Some(trail.figures()).filter(|figures| figures.waiting == 0)).await;
+    assert_eq!(figures.written, 60);
+    assert!(figures.disk_bytes >= SEGMENT_BYTES, "{figures:?}");
+}
+
+#[tokio::test]
+async fn searches_find_what_a_look_at_every_record_finds() {
+    let (home, model) = (Home::new(), MemoryTrail::default());
+    let trail = home.open();
+    // Times that come twice, and some that go back.
+    for number in 0..300_u64 {
+        let mut record = read(number / 2 * 7 % 150);
+        record.actor.name = Some(format!("user-{}", number % 7));
+        record.resources[0].name = Some(format!("secret-{}", number % 11));
+        if number % 5 == 0 {
+            record.action = "kms:Decrypt".to_owned();
+            record.region = "eu-central-1".to_owned();
+            record.read_only = false;
+        }
+        model.add(record.clone()).durable().await.unwrap();
+        trail.add(record).durable().await.unwrap();
+    }
+    let text = str::to_owned;
+    let time = Timestamp::from_millis;
+    let searches = [
+        all(),
+        with(Attribute::Username(text("user-3"))),
+        with(Attribute::Username(text("user"))),
+        with(Attribute::ResourceName(text("secret-10"))),
+        with(Attribute::ResourceName(text("arn:aws:secretsmanager:us-east-1:000000000042:secret:prod/db-a1B2c3"))),
+        with(Attribute::ResourceType(text("AWS::SecretsManager::Secret"))),
+        with(Attribute::EventName(text("Decrypt"))),
+        with(Attribute::EventSource(text("kms.amazonaws.com"))),
+        with(Attribute::EventSource(text("kms"))),
+        with(Attribute::ReadOnly(false)),
+        with(Attribute::AccessKeyId(text("AKIAEXAMPLE"))),
+        with(Attribute::AccessKeyId(text("AKIAOTHER"))),
+        Search { region: Some(text("eu-central-1")), from: time(20), until: time(80), ..all() },
+        Search { account: types::AccountId::from_number(43), ..all() },
+    ];
+    for search in &searches {
+        let expected = found(&model, search).await;
+        assert_eq!(found(&trail, search).await, expected, "{search:?}");
+        let (mut paged, mut page) = (Vec::new(), Search { limit: 7, ..search.clone() });
+        loop {
+            let Page { records, next } = trail.find(&page).await.unwrap();
+            assert!(records.len() <= 7);
+            paged.extend(records.into_iter().map(|located| located.record));
+            page.before = next;
+            if next.is_none() {
+                break;
+            }
+        }
+        assert_eq!(paged, expected, "{search:?}");
+    }
+    assert!(found(&model, &searches[1]).await.len() > 40, "the searches find something");
+}
+
+#[tokio::test]
+async fn an_event_is_found_by_its_id_alone() {
+    let home = Home::new();
+    let trail = home.open();
+    add(&trail, (0..200).map(read)).await;
+    let page = trail.find(&Search { limit: 60, ..all() }).await.unwrap();
+    let wanted = &page.records[50];
+    let located = trail.find(&with(Attribute::EventId(wanted.event_id.clone()))).await.unwrap();
+    assert_eq!(located, Page { records: vec![wanted.clone()], next: None });
+    let Place { node, sequence, .. } = wanted.place;
+    assert_eq!((node, sequence), (3, trail.head().unwrap().sequence - 50));
+    assert!(found(&trail, &with(Attribute::EventId("1".to_owned()))).await.is_empty());
+}
+
+#[tokio::test]
+async fn records_outlive_the_barrier_term_that_they_were_written_under() {
+    let home = Home::new();
+    let trail = home.open();
+    add(&trail, [read(1)]).await;
+    assert_eq!(trail.renew_terms().unwrap(), 1);
+    home.cluster.adopt(&home.cluster.with_new_term());
+    assert_eq!(trail.renew_terms().unwrap(), 2);
+    add(&trail, [read(2)]).await;
+    drop(trail);
+    home.cluster.retire_before(2);
+    assert_eq!(found(&home.open(), &all()).await, [read(2), read(1)]);
+}
+
+#[tokio::test]
+async fn a_trail_waits_for_a_barrier_term_that_the_keyring_lacks() {
+    let mut home = Home::new();
+    let older = Arc::clone(&home.cluster);
+    let newer = Arc::new(older.with_new_term());
+    home.cluster = Arc::clone(&newer);
+    add(&home.open(), [read(1)]).await;
+
+    home.cluster = Arc::clone(&older);
+    let trail = home.open();
+    let why = "its audit trail waits for barrier term 2, which its keyring does not have";
+    assert_eq!(trail.ready(), Err(Unavailable(why.to_owned())));
+    assert!(!home.audit().join("damaged-1").exists(), "the files are good");
+    older.adopt(&newer);
+    let page = until("the trail does not open with the term", async || trail.find(&all()).await.ok()).await;
+    assert!(page.records.iter().map(|located| &located.record).eq([&read(1)]));
+}
+
+#[tokio::test]
+async fn a_node_that_lost_its_disk_refuses_and_goes_on_when_it_has_one() {
+    let home = Home::new();
+    let trail = home.open();
+    add(&trail, [read(1)]).await;
+    // The next segment cannot be made.
+    fs::remove_dir_all(home.audit()).unwrap();
+    fs::write(home.audit(), "").unwrap();
+    let why = until("the log goes on without its directory", async || trail.add(read(2)).durable().await.err()).await;
+    assert_eq!(why, Unavailable("its audit trail cannot be written".to_owned()));
+    assert_eq!(trail.ready(), Err(why.clone()));
+    assert_eq!(trail.add(read(3)).durable().await, Err(why));
+
+    fs::remove_file(home.audit()).unwrap();
+    until("the trail does not come back", async || trail.add(read(4)).durable().await.ok()).await;
+    let gap = until("the gap is not recorded", async || {
+        found(&trail, &with(Attribute::EventName("AuditGap".to_owned()))).await.pop()
+    });
+    assert!(gap.await.count >= 2);
+}
+
+/// The chain of a trail that has records of one node.
+fn only_chain(trail: &NodeTrail, anchors: &[Anchor]) -> TrailChain {
+    let mut chains = trail.verify(anchors).unwrap();
+    assert_eq!(chains.len(), 1);
+    chains.remove(0)
+}
+
+/// Records as they come: each has an id that was drawn, so that nothing is compressed which is not alike.
+fn requests(times: std::ops::Range<u64>) -> Vec<Record> {
+    let request = |time| Record { request_id: uuid::Uuid::new_v4().to_string(), ..read(time) };
+    times.map(request).collect()
+}
+
+#[tokio::test]
+async fn older_records_are_compressed_and_still_found() {
+    let home = Home { log_bytes: 1 << 20, ..Home::new() };
+    let trail = home.open();
+    let mut records = requests(0..4_000);
+    records[77].actor.name = Some("eve".to_owned());
+    let (mut expected, eve) = (records.clone(), records[77].clone());
+    for some in records.chunks(100) {
+        add(&trail, some.to_vec()).await;
+    }
+    expected.reverse();
+    expected.truncate(1_000);
+    until("nothing is archived", async || (trail.archive_bytes() > 0).then_some(())).await;
+    let mut trail = trail;
+    for _ in 0..2 {
+        assert_eq!(found(&trail, &all()).await, expected);
+        assert_eq!(found(&trail, &with(Attribute::Username("eve".to_owned()))).await, std::slice::from_ref(&eve));
+        assert!(found(&trail, &with(Attribute::Username("bob".to_owned()))).await.is_empty());
+        let (mut search, mut count) = (all(), 0);
+        while let Page { records, next: Some(next) } = trail.find(&search).await.unwrap() {
+            count += records.len();
+            search.before = Some(next);
+        }
+        assert_eq!(count, 3_000, "the last page has the rest");
+        let chain = only_chain(&trail, &[]);
+        assert_eq!((chain.last - chain.first, chain.fault.as_ref()), (3_999, None));
+        // Once more after a start.
+        drop(trail);
+        trail = home.open();
+    }
+    let archived = trail.archived();
+    let each = trail.archive_bytes() / archived;
+    assert!(archived >= 1_000 && each <= 40, "{each} bytes for each of {archived} records");
+}
+
+/// A record that is long, so that few of them fill a log.
+fn long(time: u64) -> Record {
+    Record { user_agent: Some("x".repeat(4_000)), ..read(time) }
+}
+
+/// Adds long records, a few at a time.
+async fn add_long(trail: &NodeTrail, times: std::ops::Range<u64>) {
+    for times in times.collect::<Vec<_>>().chunks(50) {
+        add(trail, times.iter().copied().map(long)).await;
+    }
+}
+
+/// Changes one of the first fifty long records on the disk.
+fn damage_log(home: &Home) {
+    let segment = home.audit().join("log").join("0000000001.log");
+    let file = fs::File::options().read(true).write(true).open(segment).unwrap();
+    // In the middle of a sector, whose own checksum is not looked at by a read.
+    let (at, mut byte) = (SEGMENT_BYTES / 2 + 100, [0]);
+    file.read_exact_at(&mut byte, at).unwrap();
+    file.write_all_at(&[!byte[0]], at).unwrap();
+}
+
+#[tokio::test]
+async fn a_damaged_entry_is_set_aside_and_the_log_goes_on_to_the_archive() {
+    let home = Home { log_bytes: 7 << 20, ..Home::new() };
+    let trail = home.open();
+    // More than is kept in memory, and less than is archived.
+    add_long(&trail, 0..1_500).await;
+    damage_log(&home);
+    add_long(&trail, 1_500..2_000).await;
+    until("the log is not archived", async || (trail.archived() > 500).then_some(())).await;
+    let gaps = with(Attribute::EventName("AuditGap".to_owned()));
+    let gap = until("the gap is not recorded", async || found(&trail, &gaps).await.pop()).await;
+    assert!((1..=50).contains(&gap.count), "{} records are lost", gap.count);
+    assert!(home.audit().join("damaged-1").join("log").join("0000000001.log").exists(), "the segment is kept");
+    for times in [0..=10, 60..=100] {
+        let (from, until) = (Timestamp::from_millis(*times.start()), Timestamp::from_millis(*times.end()));
+        let there = found(&trail, &Search { from, until, ..all() }).await;
+        assert!(there.iter().rev().map(|record| record.time.as_millis()).eq(times), "the others are there");
+    }
+}
+
+#[tokio::test]
+async fn a_start_loses_only_the_damaged_entry_of_a_log_and_tells_of_it_once() {
+    let home = Home::new();
+    let trail = home.open();
+    add_long(&trail, 0..500).await;
+    let last = trail.head().unwrap().sequence;
+    drop(trail);
+    damage_log(&home);
+    for _ in 0..2 {
+        let trail = home.open();
+        let reads = found(&trail, &with(Attribute::EventName("GetSecretValue".to_owned()))).await;
+        assert!((450..500).contains(&reads.len()), "{} records are left", reads.len());
+        let gaps = found(&trail, &with(Attribute::EventName("AuditGap".to_owned()))).await;
+        let missing: Vec<u64> = gaps.iter().map(|gap| gap.count).collect();
+        assert_eq!(missing, [500 - reads.len() as u64]);
+        assert!(trail.head().unwrap().sequence > last + 1, "the last numbers may have been given to lost records");
+    }
+    assert!(home.audit().join("damaged-1").join("log").join("0000000001.log").exists(), "the log is kept");
+    assert!(!home.audit().join("damaged-2").exists());
+}
+
+/// Writes down that requests have begun.
+async fn begin(trail: &NodeTrail, requests: impl IntoIterator<Item = Record>) {
+    let tickets: Vec<_> = requests.into_iter().map(|request| trail.begin(&request).unwrap()).collect();
+    for ticket in tickets {
+        ticket.durable().await.unwrap();
+    }
+}
+
+/// Adds the record of a request whose beginning was in an earlier batch.
+fn end(trail: &NodeTrail, record: &Record) -> Ticket {
+    trail.end(record, &Ticket::ended(Ok(())))
+}
+
+#[tokio::test]
+async fn a_batch_has_no_beginning_of_a_request_that_ends_in_it() {
+    let home = Home::new();
+    let trail = home.open();
+    trail.write_beginnings(|| true);
+    let beginning = trail.begin(&read(1)).unwrap();
+    drop(trail.end(&read(1), &beginning));
+    beginning.durable().await.unwrap();
+    assert!(!trail.logs_beginnings());
+
+    let beginnings = [2, 3, 4].map(|time| trail.begin(&read(time)).unwrap());
+    drop(trail.end(&read(3), &beginnings[1]));
+    drop(trail);
+    let trail = home.open();
+    assert_eq!(trail.take_unfinished(), [read(2), read(4)]);
+    assert_eq!(found(&trail, &all()).await, [read(3), read(1)]);
+}
+
+#[tokio::test]
+async fn requests_that_have_begun_and_not_ended_are_told_of_at_the_next_start() {
+    let home = Home::new();
+    let trail = home.open();
+    assert!(trail.begin(&read(0)).is_none(), "nobody has allowed it");
+    trail.write_beginnings(|| true);
+    begin(&trail, (1..=4).map(read)).await;
+    drop(end(&trail, &read(2)));
+    trail.withdraw(&read(3).request_id);
+    assert!(trail.take_unfinished().is_empty(), "they are under way");
+    drop(trail);
+
+    let trail = home.open();
+    assert_eq!(trail.take_unfinished(), [read(1), read(4)]);
+    assert!(trail.take_unfinished().is_empty());
+    assert_eq!(found(&trail, &all()).await, [read(2)]);
+    add(&trail, [read(1)]).await;
+    drop(trail);
+    let trail = home.open();
+    assert_eq!(trail.take_unfinished(), [read(4)], "the process ended before it had told of the request");
+    add(&trail, [read(4)]).await;
+    drop(trail);
+    assert!(home.open().take_unfinished().is_empty());
+}
+
+#[tokio::test]
+async fn beginnings_with_many_bytes_are_written_while_a_disk_is_slow() {
+    let home = Home::new();
+    let trail = home.open();
+    trail.write_beginnings(|| true);
+    // All of them wait together, and are more than an entry or a segment of the log takes.
+    begin(&trail, (0..200).map(long)).await;
+    for time in 0..199 {
+        drop(end(&trail, &long(time)));
+    }
+    drop(trail);
+    assert_eq!(home.open().take_unfinished(), [long(199)]);
+}
+
+#[tokio::test]
+async fn requests_under_way_are_not_told_of_when_a_lost_disk_comes_back() {
+    let home = Home::new();
+    let (disk, nothing) = (home.dir.path().join("disk"), home.dir.path().join("nothing"));
+    fs::create_dir(&disk).unwrap();
+    fs::write(&nothing, "").unwrap();
+    let mount = |what: &Path| {
+        let new = home.dir.path().join("new");
+        std::os::unix::fs::symlink(what, &new).unwrap();
+        fs::rename(new, home.audit()).unwrap();
+    };
+    mount(&disk);
+    let trail = home.open();
+    trail.write_beginnings(|| true);
+    begin(&trail, (1..=2).map(read)).await;
+    mount(&nothing);
+    until("the log goes on without its directory", async || trail.add(long(3)).durable().await.err()).await;
+    mount(&disk);
+    until("the trail does not come back", async || trail.add(read(4)).durable().await.ok()).await;
+    assert!(trail.take_unfinished().is_empty(), "they are under way");
+    end(&trail, &read(2)).durable().await.unwrap();
+    drop(trail);
+    assert_eq!(home.open().take_unfinished(), [read(1)]);
+}
+
+#[tokio::test]
+async fn the_archive_and_the_proof_pass_over_beginnings() {
+    let home = Home { log_bytes: SEGMENT_BYTES, ..Home::new() };
+    let trail = home.open();
+    trail.write_beginnings(|| true);
+    let mut records = requests(0..3_000);
+    for some in records.chunks(100) {
+        begin(&trail, some.to_vec()).await;
+        some.iter().for_each(|record| drop(end(&trail, record)));
+    }
+    until("nothing is archived", async || (trail.archived() > 1_000).then_some(())).await;
+    records.reverse();
+    records.truncate(1_000);
+    assert_eq!(found(&trail, &all()).await, records);
+    let chain = only_chain(&trail, &[]);
+    assert_eq!((chain.last - chain.first, chain.fault), (2_999, None));
+    drop(trail);
+    assert!(home.open().take_unfinished().is_empty());
+}
+
+#[tokio::test]
+async fn the_log_is_free_of_beginnings_when_the_level_is_taken_back() {
+    let home = Home::new();
+    let trail = home.open();
+    let is_allowed = Arc::new(AtomicBool::new(true));
+    let allowed = Arc::clone(&is_allowed);
+    trail.write_beginnings(move || allowed.load(Ordering::Relaxed));
+    begin(&trail, [read(1)]).await;
+    assert!(trail.logs_beginnings());
+    is_allowed.store(false, Ordering::Relaxed);
+    assert!(trail.begin(&read(2)).is_none());
+    // The archive waits for the end of the last beginning.
+    let (forgotten, ()) = tokio::join!(trail.forget_beginnings(), async { drop(end(&trail, &read(1))) });
+    forgotten.unwrap();
+    add(&trail, [read(2)]).await;
+    assert!(!trail.logs_beginnings());
+    assert_eq!(found(&trail, &all()).await, [read(2), read(1)]);
+}
+
+#[tokio::test]
+async fn sinks_get_all_records_but_the_damaged_ones() {
+    let home = Home::new();
+    let trail = home.open();
+    add_long(&trail, 0..1_500).await;
+    damage_log(&home);
+    let (mut times, mut after) = (Vec::new(), 0);
+    loop {
+        let records = trail.own_after(after).unwrap();
+        let Some(last) = records.last() else { break };
+        after = last.place.sequence;
+        times.extend(records.iter().map(|located| located.place.time.as_millis()));
+    }
+    assert_eq!(after, trail.head().unwrap().sequence);
+    let lost: Vec<u64> = (0..1_500).filter(|time| !times.contains(time)).collect();
+    assert!(!lost.is_empty() && lost.iter().all(|time| *time < 50), "{lost:?}");
+    assert!(times.is_sorted_by(|one, next| one < next), "each record comes once, in order");
+}
+
+/// Brings `to` what it lacks of `from`, as peers do.
+async fn copy(from: &NodeTrail, to: &NodeTrail) {
+    loop {
+        let parcels = from.parcels_after(&to.ends(), to.keeps_packed()).unwrap();
+        if parcels.iter().all(|parcel| parcel.node == to.node()) {
+            return;
+        }
+        to.take(&parcels).unwrap().durable().await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn each_node_has_the_records_of_all() {
+    let home = Home { log_bytes: 1 << 20, ..Home::new() };
+    let peer = home.of_peer();
+    let (one, other) = (home.open(), peer.open());
+    // Copies stay packed.
+    one.write_beginnings(|| true);
+    other.write_beginnings(|| true);
+    for round in 0..8 {
+        // Some of them come out of the archive.
+        for some in requests(round * 1_000..round * 1_000 + 500).chunks(50) {
+            add(&one, some.to_vec()).await;
+        }
+        add(&other, requests(round * 1_000 + 500..round * 1_000 + 510)).await;
+        if round % 3 == 1 {
+            copy(&one, &other).await;
+            copy(&other, &one).await;
+        }
+    }
+    copy(&one, &other).await;
+    copy(&other, &one).await;
+    let expected = found(&one, &all()).await;
+    assert_eq!(found(&other, &all()).await, expected);
+    assert_eq!(one.ends(), other.ends());
+    let ids = async |trail: &NodeTrail| trail.find(&all()).await.unwrap().records[9].event_id.clone();
+    assert_eq!(ids(&one).await, ids(&other).await);
+
+    // A node that joins learns of one that is gone.
+    drop(one);
+    let third = Home { node: NodeId(5), ..home.of_peer() };
+    let third = third.open();
+    copy(&other, &third).await;
+    assert_eq!(found(&third, &all()).await, expected);
+    assert!(third.verify(&[]).unwrap().iter().all(|chain| chain.fault.is_none()));
+}
+
+#[tokio::test]
+async fn records_are_sealed_once_for_all_peers_and_under_the_newest_term() {
+    let home = Home::new();
+    let trail = home.open();
+    add(&trail, [read(0)]).await;
+    let known = trail.ends();
+    add(&trail, (1..10).map(read)).await;
+    let parcels = || trail.parcels_after(&known, false).unwrap();
+    let first = parcels();
+    assert_eq!(parcels(), first);
+    add(&trail, (10..20).map(read)).await;
+    let more = parcels();
+    assert_eq!((more.len(), &more[..1]), (2, &first[..]), "the next records come behind them");
+    home.cluster.adopt(&home.cluster.with_new_term());
+    assert!(parcels().iter().all(|parcel| !more.contains(parcel)));
+}
+
+#[tokio::test]
+async fn expired_records_are_not_given_to_peers() {
+    let now = || Timestamp::from_millis(1_000_000).plus_days(91);
+    let home = Home { now, ..Home::new() };
+    let peer = home.of_peer();
+    let (one, other) = (home.open(), peer.open());
+    add(&one, [read(1)]).await;
+    assert!(one.parcels_after(&other.ends(), false).unwrap().is_empty());
+    let kept = read(now().as_millis());
+    add(&one, [kept.clone()]).await;
+    copy(&one, &other).await;
+    assert_eq!(found(&other, &all()).await, [kept]);
+    assert_eq!(one.ends(), other.ends());
+}
+
+/// The anchors that the cluster would have of a trail now.
+fn anchor(trail: &NodeTrail) -> Anchor {
+    Anchor { node: trail.node(), head: trail.head().unwrap(), time: Timestamp::ZERO }
+}
+
+#[tokio::test]
+async fn a_trail_that_was_changed_contradicts_its_anchors_and_its_copies() {
+    let (home, forged) = (Home::new(), Home::new());
+    let forged = Home { cluster: Arc::clone(&home.cluster), ..forged };
+    let peer = home.of_peer();
+    let (trail, other) = (home.open(), peer.open());
+    add(&trail, (0..10).map(read)).await;
+    let mut anchors = vec![anchor(&trail)];
+    copy(&trail, &other).await;
+    add(&trail, (10..20).map(read)).await;
+    anchors.push(anchor(&trail));
+    let first = anchors[0].head.sequence - 9;
+    let good = only_chain(&trail, &anchors);
+    assert_eq!((good.first, good.last, good.anchors, good.fault.as_ref()), (first, first + 19, 2, None));
+
+    // Somebody with all keys of the node writes its history anew, without one record.
+    let faked = forged.open();
+    add(&faked, (0..21).filter(|number| *number != 13).map(read)).await;
+    let bad = only_chain(&faked, &anchors);
+    let fault = bad.fault.as_ref().unwrap();
+    assert_eq!((bad.anchors, fault.sequence), (1, first + 10), "{fault:?}");
+    let moved = Anchor { head: Head { sequence: first + 3, ..anchors[0].head }, ..anchors[0] };
+    assert_eq!(only_chain(&faked, &[moved]).fault.unwrap().sequence, first);
+
+    // A copy from before the last records.
+    drop(trail);
+    let older = Home { cluster: Arc::clone(&home.cluster), ..Home::new() };
+    let trail = older.open();
+    add(&trail, (0..10).map(read)).await;
+    drop(trail);
+    let (node, chains) =
+        NodeTrail::verify_copy(&older.audit(), Arc::clone(&home.cluster), &anchors, 90, &mut std::io::sink()).unwrap();
+    assert_eq!(node, older.node);
+    let fault = chains[0].fault.as_ref().unwrap();
+    assert_eq!((fault.sequence, fault.what.as_str()), (first + 10, "records are missing at the end"));
+
+    // The peer has the beginning of the true one.
+    let early = Home { cluster: Arc::clone(&home.cluster), ..Home::new() };
+    let early = early.open();
+    add(&early, (1..21).map(read)).await;
+    let parcels = early.parcels_after(&other.ends(), false).unwrap();
+    let refused = other.take(&parcels).unwrap_err();
+    assert_eq!((refused.node, refused.first, refused.is_proved()), (NodeId(3), first + 10, true));
+}
+
+#[tokio::test]
+async fn records_under_a_term_that_a_node_does_not_have_yet_are_copied_later() {
+    let behind = Home::new();
+    let ahead = Home { cluster: Arc::new(behind.cluster.with_new_term()), ..behind.of_peer() };
+    let (from, to) = (ahead.open(), behind.open());
+    add(&from, [read(1)]).await;
+    let parcels = from.parcels_after(&to.ends(), to.keeps_packed()).unwrap();
+    assert!(!to.take(&parcels).unwrap_err().is_proved(), "nobody has changed them");
+    behind.cluster.adopt(&ahead.cluster);
+    copy(&from, &to).await;
+    assert_eq!(found(&to, &all()).await, [read(1)]);
+}
+
+#[tokio::test]
+async fn numbers_of_records_that_were_lost_with_the_log_are_not_given_again() {
+    let home = Home { log_bytes: SEGMENT_BYTES, ..Home::new() };
+    let trail = home.open();
+    for some in requests(0..2_000).chunks(100) {
+        add(&trail, some.to_vec()).await;
+    }
+    until("nothing is archived", async || (trail.archived() > 0).then_some(())).await;
+    let last = trail.head().unwrap().sequence;
+    drop(trail);
+    fs::remove_dir_all(home.audit().join("log")).unwrap();
+    let trail = home.open();
+    add(&trail, [read(1)]).await;
+    assert!(trail.head().unwrap().sequence > last + 1);
+}
+
+#[tokio::test]
+async fn a_flipped_bit_never_changes_a_record_and_never_stops_the_node() {
+    let home = Home::new();
+    let trail = home.open();
+    add(&trail, (0..20).map(read)).await;
+    let expected = found(&trail, &all()).await;
+    drop(trail);
+    let audit = home.audit();
+    let reads = with(Attribute::EventName("GetSecretValue".to_owned()));
+    let segment = audit.join("log").join("0000000001.log");
+    let (log, terms) = (fs::read(&segment).unwrap(), fs::read(audit.join("terms")).unwrap());
+    let written = log.iter().rposition(|byte| *byte != 0).unwrap();
+    let flips = (0..written).step_by(written / 60).map(|at| (&segment, &log, at));
+    let terms_file = audit.join("terms");
+    for (path, bytes, at) in flips.chain((0..terms.len()).step_by(17).map(|at| (&terms_file, &terms, at))) {
+        let _none = fs::remove_dir_all(&audit);
+        fs::create_dir_all(audit.join("log")).unwrap();
+        fs::write(&segment, &log).unwrap();
+        fs::write(&terms_file, &terms).unwrap();
+        let mut flipped = bytes.clone();
+        flipped[at] ^= 1 << (at % 8);
+        fs::write(path, flipped).unwrap();
+
+        let trail = home.open();
+        let left = found(&trail, &reads).await;
+        assert!(left.iter().all(|record| expected.contains(record)), "byte {at} of {}", path.display());
+        assert!(path == &segment || left.is_empty(), "nothing opens without the terms");
+        assert!(audit.join("damaged-1").join("log").exists(), "the files are kept");
+        add(&trail, [read(100)]).await;
+        assert_eq!(found(&trail, &reads).await, [vec![read(100)], left].concat());
+    }
+    fs::remove_dir_all(&audit).unwrap();
+    fs::create_dir_all(audit.join("log")).unwrap();
+    fs::write(&segment, &log).unwrap();
+    fs::write(&terms_file, &terms).unwrap();
+    assert_eq!(found(&home.open(), &all()).await, expected);
+}
+
+#[tokio::test]
+async fn each_record_is_passed_once_from_any_number_on_whether_or_not_a_parcel_has_it() {
+    let home = Home::new();
+    let of_peer = home.of_peer();
+    let (trail, peer) = (home.open(), of_peer.open());
+    peer.write_beginnings(|| true);
+    for times in [1..=3, 4..=6] {
+        add(&trail, times.map(read)).await;
+        copy(&trail, &peer).await;
+    }
+    add(&trail, (7..=9).map(read)).await;
+    let last = trail.head().unwrap().sequence;
+    for left in 0..=9 {
+        let mut times = Vec::new();
+        let through = trail.each_after(trail.node(), last - left, &mut |located| {
+            times.push(located.record.time.as_millis());
+            true
+        });
+        assert_eq!((through, times), (Ok(last), (10 - left..=9).collect()));
+    }
+}

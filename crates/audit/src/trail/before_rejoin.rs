@@ -1,0 +1,58 @@
+//! The trail of the node that used this data directory before `--rejoin`. It may hold the only copy of some records.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+
+use key_service::Barrier;
+use types::{NodeId, Timestamp};
+
+use crate::replication::copies::{Parcel, RecentParcels, Source};
+use crate::replication::recent_runs::RecentRuns;
+use crate::store::catalog::Catalog;
+use crate::store::files::Store;
+
+/// A trail that no node writes any more. It provides records as a peer does.
+#[derive(Debug)]
+pub struct FormerTrail {
+    node: NodeId,
+    cluster: Arc<Barrier>,
+    store: Store,
+    catalog: Catalog,
+    /// Records before this time have expired.
+    cutoff: Timestamp,
+}
+
+impl FormerTrail {
+    pub(crate) fn open(dir: &Path, cluster: Arc<Barrier>, cutoff: Timestamp) -> io::Result<Self> {
+        let catalog = Catalog::default();
+        let (node, store) = Store::open_existing(dir, Arc::clone(&cluster), &catalog)?;
+        Ok(Self { node, cluster, store, catalog, cutoff })
+    }
+
+    /// Returns the node that wrote the trail.
+    pub const fn node(&self) -> NodeId {
+        self.node
+    }
+
+    /// Returns the next unexpired records after the `known` ones, or none if there are no more. It blocks.
+    ///
+    /// # Errors
+    /// Records after the known ones exist but cannot be read.
+    pub fn parcels_after(&self, known: &BTreeMap<NodeId, u64>, packed: bool) -> io::Result<Vec<Parcel>> {
+        let (made, recent) = (RecentParcels::default(), RecentRuns::default());
+        let (store, catalog) = (&self.store, &self.catalog);
+        let source = Source { store, catalog, cluster: &self.cluster, made: &made, own: (self.node, &recent) };
+        let parcels = source.parcels_after(known, packed, |time| time < self.cutoff);
+        let is_left = |(node, head): (NodeId, crate::Head)| {
+            let last_run = catalog.after(node, head.sequence.saturating_sub(1));
+            known.get(&node).is_none_or(|known| *known < head.sequence)
+                && last_run.is_some_and(|(_, facts)| facts.latest >= self.cutoff)
+        };
+        if parcels.is_empty() && (catalog.heads().into_iter().any(is_left) || !store.archive.unreadable().is_empty()) {
+            return Err(io::Error::other("some of its records cannot be read"));
+        }
+        Ok(parcels)
+    }
+}

@@ -1,0 +1,62 @@
+//! A trail in memory, for tests.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Mutex, PoisonError};
+
+use types::NodeId;
+
+use crate::record::Record;
+use crate::search::query::{Located, Page, Place, Search};
+use crate::trail::{Ticket, Trail, TrailFuture, Unavailable};
+
+/// Records that are kept; the oldest make room for new ones.
+const KEPT: usize = 4_096;
+
+/// A trail that forgets everything with the process.
+#[derive(Debug, Default)]
+pub struct MemoryTrail {
+    records: Mutex<VecDeque<Located>>,
+}
+
+impl MemoryTrail {
+    /// All records, oldest first.
+    pub fn records(&self) -> Vec<Located> {
+        self.records.lock().unwrap_or_else(PoisonError::into_inner).iter().cloned().collect()
+    }
+}
+
+impl Trail for MemoryTrail {
+    fn add(&self, record: Record) -> Ticket {
+        let mut records = self.records.lock().unwrap_or_else(PoisonError::into_inner);
+        let sequence = records.back().map_or(0, |last| last.place.sequence) + 1;
+        let event_id = format!("00000000-0000-4000-8000-{sequence:012x}");
+        if records.len() == KEPT {
+            records.pop_front();
+        }
+        records.push_back(Located { place: Place { time: record.time, node: 1, sequence }, event_id, record });
+        Ticket::ended(Ok(()))
+    }
+
+    fn ends(&self) -> BTreeMap<NodeId, u64> {
+        self.records().last().map(|last| (NodeId(last.place.node), last.place.sequence)).into_iter().collect()
+    }
+
+    fn each_after(&self, _: NodeId, after: u64, to: &mut dyn FnMut(&Located) -> bool) -> Result<u64, Unavailable> {
+        let mut last = after;
+        self.records().iter().filter(|located| located.place.sequence > after).all(|located| {
+            last = located.place.sequence;
+            to(located)
+        });
+        Ok(last)
+    }
+
+    fn find<'a>(&'a self, search: &'a Search) -> TrailFuture<'a, Page> {
+        let mut found = self.records();
+        found.retain(|located| search.matches(located));
+        found.sort_by_key(|located| std::cmp::Reverse(located.place));
+        let has_more = found.len() > search.limit;
+        found.truncate(search.limit);
+        let next = found.last().filter(|_| has_more).map(|last| last.place);
+        Box::pin(async move { Ok(Page { records: found, next }) })
+    }
+}

@@ -1,0 +1,441 @@
+//! Upgrades of the cluster: the rise of its level, and the way back.
+//!
+//! While members run different releases, the cluster keeps the level of the older one, so that each member can go back.
+//! The leader raises the level once all members know the next one and none of them was started within a day. A member
+//! that is away counts by its last word to this leader. `hold` has the level stay, `finalize` raises it at once, and
+//! `revert` takes one level back. The level does not rise while members have different states (`digests.rs`).
+//!
+//! # The day, and the hold
+//! The first level has no place in the state for a date or a wish. So each member counts the day for itself, from the
+//! start of its program or the last fall of the level, and a new leader asks for it. A hold needs the second level;
+//! before that, a cluster stays where it is while one node runs the release before.
+//!
+//! # Correctness of the way back
+//! Older programs must find nothing above their level, in no log and no file. After the level has fallen,
+//!
+//! 1. every member applies the fall. From then on no member proposes, and no leader appends, what needs the old level;
+//! 2. an entry without an effect is applied everywhere. All that was under way before the first step stands before it;
+//! 3. every member deletes its log up to there and writes its checkpoint anew, and its audit trail takes the old form.
+//!    Only then the file `node` of its data directory lets older programs in.
+//!
+//! Each step can be made again, and a member that has made the last one is left alone.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
+
+use futures_util::future::join_all;
+use proto::raft::v1 as pb;
+use state::{Command, Level, Levels, Refusal, SetLevel, Touch};
+use types::{ApiError, NodeId};
+
+use crate::data_dir::level::LevelReport;
+use crate::maintenance::compaction::CompactionError;
+use crate::replica::{Inner, Replica};
+use crate::write::propose::ProposeError;
+
+/// Time for which every member has to run before the level rises by itself.
+const STEADY_TIME: Duration = Duration::from_hours(24);
+/// Pause between two looks of the leader.
+const LOOK_EVERY: Duration = Duration::from_secs(10);
+/// Time for a change of the level; less than clients wait.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(45);
+/// Time for all members to apply a change that is made.
+const APPLY_TIMEOUT: Duration = Duration::from_secs(10);
+/// Pause between two questions whether they have.
+const ASK_PAUSE: Duration = Duration::from_millis(100);
+
+/// A change of the level that was not made, or not in full.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum UpgradeError {
+    /// The change would be wrong now; the message says why, and what helps.
+    #[error("{0}")]
+    NotAllowed(String),
+    /// The state refuses the change.
+    #[error("{}", .0.message)]
+    Refused(ApiError),
+    /// The change was made only in part, or its fate is not known. Making it again goes on from there.
+    #[error(transparent)]
+    Unfinished(#[from] ProposeError),
+}
+
+/// The levels of a cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct UpgradeStatus {
+    /// The level of the replicated state.
+    pub level: Level,
+    /// True if the level does not rise by itself.
+    pub held: bool,
+    /// Every member, by id, or the reason why its levels are not known.
+    pub nodes: BTreeMap<NodeId, Result<NodeLevels, String>>,
+    /// Value of [`Replica::differing_members`].
+    pub differing: BTreeSet<NodeId>,
+}
+
+/// The release and the levels of one member.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NodeLevels {
+    /// The version that it runs.
+    pub version: String,
+    /// The member's word about levels.
+    pub report: LevelReport,
+}
+
+impl UpgradeStatus {
+    /// The newest level that a member knows.
+    pub fn newest(&self) -> Level {
+        self.known().map(|node| node.report.known.newest).max().unwrap_or(self.level).max(self.level)
+    }
+
+    /// Time until the level rises by itself; `None` if that is not to be expected.
+    pub fn rises_in(&self) -> Option<Duration> {
+        let next = self.level.next();
+        let all_can = self.nodes.values().all(|node| node.as_ref().is_ok_and(|node| node.report.known.has(next)));
+        let steady = self.known().map(|node| node.report.steady).min()?;
+        (all_can && !self.held && self.must_agree().is_ok()).then(|| STEADY_TIME.saturating_sub(steady))
+    }
+
+    fn known(&self) -> impl Iterator<Item = &NodeLevels> {
+        self.nodes.values().filter_map(|node| node.as_ref().ok())
+    }
+
+    /// Refuses a rise while members have different states: the new release may be the cause.
+    fn must_agree(&self) -> Result<(), UpgradeError> {
+        let Some(other) = self.differing.first() else { return Ok(()) };
+        Err(UpgradeError::NotAllowed(format!(
+            "node {other} has another state than the node that was asked. `conclave cluster digest` shows which node \
+             stands alone: replace it. Nothing was changed"
+        )))
+    }
+
+    /// Refuses a level that a member does not know, or may not know.
+    fn must_all_know(&self, level: Level) -> Result<(), UpgradeError> {
+        for (id, node) in &self.nodes {
+            let why = match node {
+                Ok(NodeLevels { report, .. }) if report.known.has(level) => continue,
+                Ok(NodeLevels { version, report }) => {
+                    format!("node {id} runs conclave {version}, which knows {} and not level {level}", report.known)
+                }
+                Err(why) => format!(
+                    "{why}, so it is not known whether it can take level {level}. Start it, or take it out with \
+                     `conclave cluster remove-node {id}`"
+                ),
+            };
+            return Err(UpgradeError::NotAllowed(format!("{why}. Nothing was changed")));
+        }
+        Ok(())
+    }
+}
+
+impl Replica {
+    /// The levels of the cluster and of its members.
+    pub async fn upgrade_status(&self) -> UpgradeStatus {
+        self.inner.upgrade_status().await
+    }
+
+    /// Raises the level to the newest one that a member knows, now, and lifts a hold.
+    ///
+    /// # Errors
+    /// [`UpgradeError::NotAllowed`] names a member that does not know it, or does not answer.
+    pub async fn finalize_upgrade(&self) -> Result<UpgradeStatus, UpgradeError> {
+        let deadline = Instant::now() + CHANGE_TIMEOUT;
+        loop {
+            let status = self.inner.current_levels(deadline).await?;
+            let newest = status.newest();
+            if status.level == newest && status.held {
+                self.inner.set_level(SetLevel { from: newest, to: newest, held: false }, deadline).await?;
+                continue;
+            }
+            if status.level == newest {
+                return Ok(self.inner.noted_everywhere(newest).await);
+            }
+            status.must_all_know(newest)?;
+            status.must_agree()?;
+            let rise = SetLevel { from: status.level, to: status.level.next(), held: false };
+            self.inner.set_level(rise, deadline).await?;
+        }
+    }
+
+    /// Has the level stay until it is raised by [`Self::finalize_upgrade`].
+    ///
+    /// # Errors
+    /// [`UpgradeError::NotAllowed`] at the first level.
+    pub async fn hold_upgrade(&self) -> Result<UpgradeStatus, UpgradeError> {
+        let deadline = Instant::now() + CHANGE_TIMEOUT;
+        loop {
+            let status = self.inner.current_levels(deadline).await?;
+            let level = status.level;
+            if status.held {
+                return Ok(status);
+            }
+            if level == Level::FIRST {
+                return Err(UpgradeError::NotAllowed(
+                    "level 1 cannot be held: data of that level has no place for the wish. The level stays while one \
+                     node runs the release before. Nothing was changed"
+                        .to_owned(),
+                ));
+            }
+            self.inner.set_level(SetLevel { from: level, to: level, held: true }, deadline).await?;
+        }
+    }
+
+    /// Takes a level back, and has the members forget all that an older program could not read. A member that is not
+    /// done with it in time goes on, and shows the level in its files until then. To call this again waits for it.
+    ///
+    /// # Errors
+    /// [`UpgradeError::Refused`] names records that need the level, [`UpgradeError::NotAllowed`] a member that is away.
+    pub async fn revert_upgrade(&self, from: Level) -> Result<UpgradeStatus, UpgradeError> {
+        let deadline = Instant::now() + CHANGE_TIMEOUT;
+        let status = self.inner.current_levels(deadline).await?;
+        let Some(lower) = from.before() else {
+            return Err(UpgradeError::NotAllowed("level 1 is the first one. Nothing was changed".to_owned()));
+        };
+        if ![from, lower].contains(&status.level) {
+            let why = format!("the cluster has level {}, and not level {from}. Nothing was changed", status.level);
+            return Err(UpgradeError::NotAllowed(why));
+        }
+        status.must_all_know(lower)?;
+        if status.level == from {
+            self.inner.publisher.current().state.must_allow_downgrade(lower).map_err(UpgradeError::Refused)?;
+            self.inner.set_level(SetLevel { from, to: lower, held: true }, deadline).await?;
+        }
+        let fallen = self.inner.current_levels(deadline).await?;
+        if fallen.level != lower {
+            return Ok(fallen);
+        }
+        self.inner.nothing_is_under_way(deadline).await?;
+        let members = status.nodes.into_keys().map(|id| self.forget_above(id, lower, deadline));
+        join_all(members).await;
+        self.inner.current_levels(deadline).await
+    }
+
+    /// Has a member forget what is above a level. A failure shows in the status.
+    async fn forget_above(&self, id: NodeId, level: Level, deadline: Instant) {
+        let left = deadline.saturating_duration_since(Instant::now());
+        let done = if id == self.id() {
+            let forgotten = tokio::time::timeout(left, forget_above(self.inner.clone(), level)).await;
+            forgotten.map_or(Ok(()), |forgotten| forgotten.map_err(|error| error.to_string()))
+        } else {
+            let request = pb::LocalCheckpointRequest { compact: true, level: level.0 };
+            let asked = self.inner.ask(id, left, async move |mut peer| peer.local_checkpoint(request).await);
+            asked.await.map(drop).map_err(|error| error.to_string())
+        };
+        if let Err(error) = done {
+            tracing::warn!(node = %id, error, "the files of a node still hold data of the level before");
+        }
+    }
+}
+
+/// Compacts this node, and lets programs in that know no higher level. The work goes on if the caller gives up.
+pub(crate) async fn forget_above(inner: Arc<Inner>, level: Level) -> Result<(), CompactionError> {
+    let work = tokio::spawn(async move {
+        if inner.level_report().in_files > level {
+            if let Some(trail) = inner.trail.get() {
+                trail.forget_above(level).await?;
+            }
+            Box::pin(inner.compact()).await?;
+            let noted = tasks::blocking(move || inner.level.is_free_above(level));
+            noted.await.map_err(io::Error::other)??;
+        }
+        Ok::<(), CompactionError>(())
+    });
+    work.await.map_err(io::Error::other)?
+}
+
+/// Raises the level when it is time, until the replica is gone.
+pub(crate) async fn run(inner: Weak<Inner>) {
+    let mut told = BTreeMap::new();
+    loop {
+        tokio::time::sleep(LOOK_EVERY).await;
+        let Some(inner) = inner.upgrade() else { return };
+        if inner.has_stopped() || inner.expelled().is_some() {
+            return;
+        }
+        inner.raise_after(STEADY_TIME, &mut told).await;
+    }
+}
+
+/// The last word of a member to this leader.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Told {
+    known: Levels,
+    steady: Duration,
+    at: Instant,
+}
+
+impl Told {
+    /// Returns whether the member can take a level, and has run for so long.
+    fn can_take(&self, level: Level, steady_time: Duration) -> bool {
+        self.known.has(level) && self.steady.saturating_add(self.at.elapsed()) >= steady_time
+    }
+}
+
+impl Inner {
+    /// One look of the leader. `told` is what it has heard so far, and is forgotten on a node that does not lead.
+    pub(crate) async fn raise_after(&self, steady_time: Duration, told: &mut BTreeMap<NodeId, Told>) {
+        let published = self.publisher.current();
+        let (state, level) = (&published.state, published.state.level());
+        let can_rise = self.level.known().newest > level && state.cluster().is_some();
+        if self.leader() != Some(self.id) || !can_rise {
+            told.clear();
+            return;
+        }
+        let status = self.upgrade_status().await;
+        let nodes = &status.nodes;
+        told.retain(|id, _| nodes.contains_key(id));
+        for (id, node) in nodes {
+            if let Ok(NodeLevels { report, .. }) = node {
+                told.insert(*id, Told { known: report.known, steady: report.steady, at: Instant::now() });
+            }
+        }
+        let all_can = nodes.keys().all(|id| told.get(id).is_some_and(|told| told.can_take(level.next(), steady_time)));
+        if !all_can || state.level_is_held() || status.must_agree().is_err() {
+            return;
+        }
+        let rise = SetLevel { from: level, to: level.next(), held: false };
+        match self.set_level(rise, Instant::now() + APPLY_TIMEOUT).await {
+            Ok(()) => {}
+            Err(error) => tracing::warn!(%error, "the level has not risen yet"),
+        }
+    }
+
+    /// Proposes another level. One that was overtaken by another change is no error: the caller looks again.
+    async fn set_level(&self, change: SetLevel, deadline: Instant) -> Result<(), UpgradeError> {
+        let decided_at = self.publisher.current().applied_index;
+        let timeout = deadline.saturating_duration_since(Instant::now());
+        let receipt = self.propose_own(Command::SetLevel(change), decided_at, timeout).await?;
+        match receipt.outcome {
+            Ok(_) => {
+                let SetLevel { from, to, held } = change;
+                tracing::info!(from = from.0, to = to.0, held, "the cluster has another level");
+                Ok(())
+            }
+            Err(Refusal::Api(error)) => Err(UpgradeError::Refused(error)),
+            Err(_) => Ok(()),
+        }
+    }
+
+    /// The levels after every change that was acknowledged before.
+    async fn current_levels(&self, deadline: Instant) -> Result<UpgradeStatus, UpgradeError> {
+        self.read_barrier(deadline).await.map_err(|_| ProposeError::Unavailable)?;
+        Ok(self.upgrade_status().await)
+    }
+
+    async fn upgrade_status(&self) -> UpgradeStatus {
+        let nodes = self.members().into_keys().map(|id| async move { (id, self.levels_of(id).await) });
+        let (nodes, differing) = tokio::join!(join_all(nodes), self.compare_digests());
+        let nodes = nodes.into_iter().collect();
+        let published = self.publisher.current();
+        UpgradeStatus { level: published.state.level(), held: published.state.level_is_held(), nodes, differing }
+    }
+
+    async fn levels_of(&self, id: NodeId) -> Result<NodeLevels, String> {
+        if id == self.id {
+            return Ok(NodeLevels { version: self.version.to_owned(), report: self.level_report() });
+        }
+        let peer = self.peer_status_of(id).await.map_err(|error| error.to_string())?;
+        if peer.sealed {
+            return Err(format!("node {id} is sealed"));
+        }
+        Ok(NodeLevels { version: peer.version, report: peer.status.levels })
+    }
+
+    /// Waits until every member that answers has written a level down, but not for ever.
+    async fn noted_everywhere(&self, level: Level) -> UpgradeStatus {
+        let deadline = Instant::now() + APPLY_TIMEOUT;
+        loop {
+            let status = self.upgrade_status().await;
+            if status.known().all(|node| node.report.in_files >= level) || Instant::now() >= deadline {
+                return status;
+            }
+            tokio::time::sleep(ASK_PAUSE).await;
+        }
+    }
+
+    /// Waits until nothing can be appended any more that was proposed before this call: see the head of this file.
+    async fn nothing_is_under_way(&self, deadline: Instant) -> Result<(), UpgradeError> {
+        let now = self.publisher.current().applied_index;
+        self.applied_everywhere(now, deadline).await?;
+        let nothing = Command::Touch(Touch { day: self.clock.now(), entries: Vec::new() });
+        let timeout = deadline.saturating_duration_since(Instant::now());
+        let after = self.propose_own(nothing, now, timeout).await?;
+        self.applied_everywhere(after.index, deadline).await
+    }
+
+    /// The last entry that a member is known to have applied.
+    async fn applied_on(&self, id: NodeId) -> u64 {
+        if id == self.id {
+            return self.publisher.current().applied_index;
+        }
+        self.peer_status_of(id).await.map_or(0, |peer| peer.status.applied)
+    }
+
+    /// Waits until every member has applied an entry.
+    async fn applied_everywhere(&self, index: u64, deadline: Instant) -> Result<(), UpgradeError> {
+        let applied = self.members().into_keys().map(|id| async move {
+            while self.applied_on(id).await < index {
+                if Instant::now() >= deadline {
+                    return Err(UpgradeError::NotAllowed(format!(
+                        "node {id} does not answer or is behind. The level has fallen, and no older program can be \
+                         used yet: give `conclave cluster upgrade revert` again once the node is there"
+                    )));
+                }
+                tokio::time::sleep(ASK_PAUSE).await;
+            }
+            Ok(())
+        });
+        join_all(applied).await.into_iter().collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn node(oldest: u32, newest: u32, hours: u64) -> Result<NodeLevels, String> {
+        let report = LevelReport {
+            known: Levels { oldest: Level(oldest), newest: Level(newest) },
+            state: Level(2),
+            in_files: Level(2),
+            steady: Duration::from_hours(hours),
+        };
+        Ok(NodeLevels { version: "0.9.1".to_owned(), report })
+    }
+
+    fn status<const N: usize>(nodes: [Result<NodeLevels, String>; N]) -> UpgradeStatus {
+        let nodes = (1..).map(NodeId).zip(nodes).collect();
+        UpgradeStatus { level: Level(2), held: false, nodes, differing: BTreeSet::new() }
+    }
+
+    #[test]
+    fn a_member_that_does_not_know_the_next_level_or_does_not_answer_is_named() {
+        let refused = |status: &UpgradeStatus| status.must_all_know(Level(3)).unwrap_err().to_string();
+        let mixed = status([node(1, 3, 30), node(1, 2, 30)]);
+        assert_eq!((mixed.newest(), mixed.rises_in()), (Level(3), None));
+        let said = refused(&mixed);
+        assert!(said.starts_with("node 2 runs conclave 0.9.1, which knows levels 1-2 and not level 3"), "{said}");
+        let silent = status([node(1, 3, 30), Err("node 2 does not answer".to_owned())]);
+        let said = refused(&silent);
+        assert!(said.starts_with("node 2 does not answer") && said.contains("remove-node 2"), "{said}");
+        assert_eq!(silent.rises_in(), None);
+        assert_eq!(status([node(1, 3, 1), node(2, 3, 1)]).must_all_know(Level(3)), Ok(()));
+    }
+
+    #[test]
+    fn the_level_rises_a_day_after_the_last_start() {
+        let upgraded = status([node(1, 3, 30), node(1, 3, 20)]);
+        assert_eq!(upgraded.rises_in(), Some(Duration::from_hours(4)));
+        assert_eq!(UpgradeStatus { held: true, ..upgraded }.rises_in(), None);
+        assert_eq!(status([node(1, 3, 30)]).rises_in(), Some(Duration::ZERO));
+    }
+
+    #[test]
+    fn the_last_word_of_a_member_that_is_away_counts() {
+        let told = |known, hours| Told { known, steady: Duration::from_hours(hours), at: Instant::now() };
+        let new = Levels { oldest: Level(1), newest: Level(3) };
+        assert!(told(new, 24).can_take(Level(3), STEADY_TIME));
+        assert!(!told(new, 23).can_take(Level(3), STEADY_TIME));
+        assert!(!told(Levels::UNNAMED, 99).can_take(Level(2), STEADY_TIME));
+    }
+}

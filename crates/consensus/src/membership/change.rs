@@ -1,0 +1,487 @@
+//! Changes of the membership: a node is added as a learner first and then as a voter, and removed in the opposite
+//! order.
+//!
+//! A removed node becomes a learner before it is forgotten, so that it knows that it may not stand for election. If it
+//! was away and does not know, its peers refuse it: the membership keeps the ids of all nodes that were removed. They
+//! stand in each node's entry, since openraft's membership has no other place.
+//!
+//! A heartbeat is answered without the disk (`peer.rs`), so a sign of life says nothing about a disk. Before a voter is
+//! removed, an entry that changes nothing shows which of the others still write.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::error::Error as _;
+use std::future::Future;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use net::WrongServer;
+use openraft::ChangeMembers;
+use openraft::async_runtime::watch::WatchReceiver;
+use openraft::errors::{ChangeMembershipError, ClientWriteError, InitializeError, RaftError};
+use openraft::raft::ClientWriteResponse;
+use proto::raft::v1 as pb;
+use proto::raft::v1::change_membership_request::Change;
+use state::Levels;
+use types::{NodeId, limits};
+
+use crate::data_dir::level::LevelReport;
+use crate::data_dir::node_file::DataId;
+use crate::membership::eviction::{self, not_given_again};
+use crate::peer::client::Traffic;
+use crate::raft::type_config::{Config, Member, Node};
+use crate::raft::wire;
+use crate::replica::Inner;
+
+/// Time for one attempt to hear from a node that is to be added.
+const ASK_TIMEOUT: Duration = Duration::from_secs(1);
+/// Time for a new node to become a learner, to get the log or a snapshot, and to become a voter. With its time to
+/// answer it is less than clients wait, so that they hear how far it has come.
+const ADD_TIMEOUT: Duration = Duration::from_secs(40);
+/// Time for the leader to add a node, when another node is asked.
+const FORWARDED_ADD_TIMEOUT: Duration = Duration::from_secs(50);
+/// Time for a node to be removed, a transfer of leadership included.
+const REMOVE_TIMEOUT: Duration = Duration::from_secs(30);
+/// Ids of removed nodes that a membership keeps.
+const REMOVED_NODES: usize = 4_096;
+
+type ChangeResult = Result<ClientWriteResponse<Config>, RaftError<Config, ClientWriteError<Config>>>;
+
+/// A change of the membership that was not made.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum MembershipError {
+    /// No leader is known.
+    #[error("no leader is known")]
+    NoLeader,
+    /// The node id belongs to another address already.
+    #[error("node {0} is a member at another address")]
+    IdTaken(NodeId),
+    /// The change was begun and has not ended in time; it says how far it has come. Making it again goes on from there.
+    #[error("{0}")]
+    Unfinished(String),
+    /// The change would be wrong, now or always; it says why.
+    #[error("{0}")]
+    NotAllowed(String),
+    /// The leader refused for now, or lost its leadership.
+    #[error("the membership was not changed: {0}")]
+    Refused(String),
+}
+
+/// The answer of a node that is to be added.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Newcomer {
+    data: DataId,
+    known: Levels,
+}
+
+impl Inner {
+    /// Makes this node the only member of a new cluster; nothing happens if it has members already.
+    pub(crate) async fn initialize(&self, member: Member) -> Result<(), MembershipError> {
+        let node = Node { member, data: Some(self.data), removed: Arc::default() };
+        match self.raft.initialize(BTreeMap::from([(self.id, node)])).await {
+            Ok(()) => self.members_show().await,
+            Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Ok(()),
+            Err(error) => Err(MembershipError::Refused(error.to_string())),
+        }
+    }
+
+    /// Waits until Raft shows members, which it does a little after it has answered. A node without members refuses
+    /// proposals at once.
+    async fn members_show(&self) -> Result<(), MembershipError> {
+        let mut server = self.server.clone();
+        while self.members().is_empty() {
+            server.changed().await.map_err(|_| MembershipError::NoLeader)?;
+        }
+        Ok(())
+    }
+
+    /// Adds a node and makes it a voter; the voters afterwards. The leader does it, whichever node is asked.
+    pub(crate) async fn add_node(&self, id: NodeId, member: Member) -> Result<BTreeSet<NodeId>, MembershipError> {
+        let leader = self.leader().ok_or(MembershipError::NoLeader)?;
+        if leader == self.id {
+            return self.add_node_here(id, member).await;
+        }
+        let Member { peer_address, client_address } = member;
+        let add = pb::Member { id: id.0, peer_address, client_address, ..Default::default() };
+        let changed = self.change_on(leader, id, Change::Add(add));
+        let changed = tokio::time::timeout(FORWARDED_ADD_TIMEOUT, changed).await;
+        changed.map_err(|_| {
+            MembershipError::Unfinished(format!("node {leader} leads and does not answer. {}", look(id)))
+        })?
+    }
+
+    /// Removes a node; the voters afterwards. The leader does it, whichever node is asked; if it is the leader that has
+    /// to go, it hands its leadership over first, so that none leads a cluster which it does not belong to.
+    pub(crate) async fn remove_node(&self, id: NodeId) -> Result<BTreeSet<NodeId>, MembershipError> {
+        let removed = async {
+            loop {
+                match self.try_remove_node(id).await {
+                    Err(MembershipError::NoLeader) => tokio::time::sleep(limits::LEADER_RETRY_PAUSE).await,
+                    removed => return removed,
+                }
+            }
+        };
+        tokio::time::timeout(REMOVE_TIMEOUT, removed).await.map_err(|_| MembershipError::NoLeader)?
+    }
+
+    async fn try_remove_node(&self, id: NodeId) -> Result<BTreeSet<NodeId>, MembershipError> {
+        let leader = self.leader().ok_or(MembershipError::NoLeader)?;
+        if leader == id {
+            let voters = self.voters();
+            if voters.len() == 1 {
+                return Err(last_voter(id));
+            }
+            // The next leader is asked again whether the others have a quorum.
+            return match self.transfer_leader(None).await {
+                Ok(_) => Err(MembershipError::NoLeader),
+                Err(error) => Err(MembershipError::NotAllowed(format!("node {id} leads, and {error}"))),
+            };
+        }
+        if leader == self.id {
+            self.remove_node_here(id).await
+        } else {
+            self.change_on(leader, id, Change::Remove(id.0)).await
+        }
+    }
+
+    /// Has the leader make a change that concerns a node.
+    async fn change_on(&self, leader: NodeId, id: NodeId, change: Change) -> Result<BTreeSet<NodeId>, MembershipError> {
+        use pb::change_membership_response::Result as Answer;
+        let mut client = self.peer_client(leader, Traffic::Command).ok_or(MembershipError::NoLeader)?;
+        let request = pb::ChangeMembershipRequest { change: Some(change) };
+        let response = client.change_membership(request).await.map_err(|status| {
+            self.peers.heard(&status);
+            let why = status.message().to_owned();
+            match status.code() {
+                tonic::Code::AlreadyExists => MembershipError::IdTaken(id),
+                tonic::Code::FailedPrecondition => MembershipError::NotAllowed(why),
+                tonic::Code::DeadlineExceeded => MembershipError::Unfinished(why),
+                _ => MembershipError::Refused(why),
+            }
+        })?;
+        match response.into_inner().result {
+            Some(Answer::Voters(voters)) => Ok(voters.ids.into_iter().map(NodeId).collect()),
+            Some(Answer::NotLeader(_)) | None => Err(MembershipError::NoLeader),
+        }
+    }
+
+    pub(crate) async fn add_node_here(&self, id: NodeId, member: Member) -> Result<BTreeSet<NodeId>, MembershipError> {
+        if !wire::is_node_id(id) {
+            return Err(MembershipError::NotAllowed("node ids begin at 1".to_owned()));
+        }
+        if self.removed().contains(&id) {
+            return Err(MembershipError::NotAllowed(not_given_again(id)));
+        }
+        self.must_be_at(id, &member)?;
+        if self.voters().contains(&id) {
+            self.must_have_its_data(id).await?;
+            return Ok(self.voters());
+        }
+        let newcomer = self.newcomer(id, &member).await?;
+        let added = tokio::time::timeout(ADD_TIMEOUT, self.make_voter(id, member, newcomer));
+        added.await.map_err(|_| MembershipError::Unfinished(self.how_far(id)))?
+    }
+
+    /// Makes a node that has answered a learner, and a voter when it has the log. The caller bounds the time.
+    pub(crate) async fn make_voter(
+        &self,
+        id: NodeId,
+        member: Member,
+        newcomer: Newcomer,
+    ) -> Result<BTreeSet<NodeId>, MembershipError> {
+        if self.node(id).is_none() {
+            let _turn = self.changing.lock().await;
+            self.must_know_level(id, newcomer.known)?;
+            let removed = Arc::new(self.removed());
+            let node = || Node { member: member.clone(), data: Some(newcomer.data), removed: removed.clone() };
+            change(|| self.raft.add_learner(id, node(), false)).await?;
+        }
+        self.must_be_at(id, &member)?;
+        if !self.voters().contains(&id) {
+            self.caught_up(id).await?;
+            let voter = || ChangeMembers::AddVoterIds(BTreeSet::from([id]));
+            change(|| self.raft.change_membership(voter(), true)).await?;
+        }
+        Ok(self.voters())
+    }
+
+    /// Refuses a node whose program cannot read the log of this cluster.
+    fn must_know_level(&self, id: NodeId, known: Levels) -> Result<(), MembershipError> {
+        let level = self.publisher.current().state.level();
+        if known.has(level) {
+            return Ok(());
+        }
+        Err(MembershipError::NotAllowed(format!(
+            "node {id} runs another release, which knows {known}, and the cluster has level {level}. Install the \
+             release that the other nodes run. Nothing was changed"
+        )))
+    }
+
+    /// The address counts that the membership has, not one that a concurrent request has brought.
+    fn must_be_at(&self, id: NodeId, member: &Member) -> Result<(), MembershipError> {
+        match self.node(id) {
+            Some(known) if known.member != *member => Err(MembershipError::IdTaken(id)),
+            _ => Ok(()),
+        }
+    }
+
+    /// The progress of a node that was to be added, when the time is up.
+    pub(crate) fn how_far(&self, id: NodeId) -> String {
+        if self.voters().contains(&id) {
+            format!("node {id} is a voter, but no quorum has confirmed it yet. {}", look(id))
+        } else if self.node(id).is_some() {
+            format!(
+                "node {id} is a learner now and has not caught up within {} s. It stays a learner, without a vote, and \
+                 goes on catching up. Give the same command again to make it a voter, or take it out with `conclave \
+                 cluster remove-node {id}`",
+                ADD_TIMEOUT.as_secs()
+            )
+        } else {
+            format!("node {id} was not added: no quorum has confirmed it. {}", look(id))
+        }
+    }
+
+    /// Refuses a member that reports the loss of its data. A member that does not answer passes: it may be away.
+    async fn must_have_its_data(&self, id: NodeId) -> Result<(), MembershipError> {
+        if id == self.id {
+            return Ok(());
+        }
+        let Some(mut client) = self.peer_client(id, Traffic::Command) else { return Ok(()) };
+        match tokio::time::timeout(ASK_TIMEOUT, client.local_status(pb::LocalStatusRequest {})).await {
+            Ok(Err(status)) if eviction::says_other_data(&status) => Err(MembershipError::NotAllowed(format!(
+                "node {id} is a member and has lost its data, so it does not come back under this id. Take the id out with \
+                 `conclave cluster remove-node {id}`, and give the machine a new one, as in \"Replace a node\" in \
+                 deploy/README.md"
+            ))),
+            _ => Ok(()),
+        }
+    }
+
+    /// Says in an operator's words why a node did not answer at an address.
+    fn why_no_answer(&self, address: &str, status: &tonic::Status) -> String {
+        match WrongServer::of(status) {
+            // Certificates of client ports come from another authority than those of nodes.
+            Some(WrongServer::Stranger) => {
+                "what answers there is no node of this cluster. --peer-addr is the port for the other nodes, 7401 unless you \
+                 chose another; clients have a port of their own"
+                    .to_owned()
+            }
+            Some(WrongServer::UntrustedCa(cas)) => format!(
+                "{cas}. It was issued from an operator directory with another node certificate authority. Run `conclave \
+                 operator issue-node --reissue` with the current directory and replace the node's tls/. If no directory \
+                 has the cluster's CA, run `conclave cluster authority rotate node` first"
+            ),
+            Some(WrongServer::OtherNode) => {
+                let members = self.members();
+                let owner = members.iter().find(|(_, member)| member.peer_address == address);
+                let owner = owner.map_or_else(|| "another node".to_owned(), |(owner, _)| format!("node {owner}"));
+                format!("{owner} does, under its own certificate")
+            }
+            None => root_cause(status),
+        }
+    }
+
+    /// Asks a node that is to be added for the id of its data directory and for its levels, before anything is
+    /// proposed. Its certificate proves that it is the node. One that does not answer is asked again for a while,
+    /// because it may be starting.
+    pub(crate) async fn newcomer(&self, id: NodeId, member: &Member) -> Result<Newcomer, MembershipError> {
+        let refused = |why: &str| {
+            let address = &member.peer_address;
+            MembershipError::NotAllowed(format!("node {id} does not answer at {address}: {why}. Nothing was changed"))
+        };
+        let node = Node { member: member.clone(), ..Node::default() };
+        let mut client = self.peers.client(id, &node, Traffic::Command).map_err(|error| refused(&error.to_string()))?;
+        let deadline = Instant::now() + self.patience.newcomer;
+        loop {
+            if self.leader() != Some(self.id) {
+                return Err(MembershipError::NoLeader);
+            }
+            let call = client.local_status(pb::LocalStatusRequest {});
+            let why = match tokio::time::timeout(ASK_TIMEOUT, call).await {
+                Ok(Ok(response)) if response.get_ref().sealed => return Err(refused("it is sealed")),
+                Ok(Ok(response)) => {
+                    let response = response.into_inner();
+                    let data = DataId::from_bytes(&response.data).ok_or_else(|| refused("it has no data directory"))?;
+                    let known = LevelReport::read(&response).known;
+                    self.must_know_level(id, known)?;
+                    return Ok(Newcomer { data, known });
+                }
+                Ok(Err(status)) if status.code() == tonic::Code::Unavailable => {
+                    let why = self.why_no_answer(&member.peer_address, &status);
+                    // Another server does not go away by itself.
+                    if WrongServer::of(&status).is_some() {
+                        return Err(refused(&why));
+                    }
+                    why
+                }
+                Ok(Err(status)) => return Err(refused(status.message())),
+                Err(_) => "no answer".to_owned(),
+            };
+            if Instant::now() >= deadline {
+                return Err(refused(&why));
+            }
+            tokio::time::sleep(limits::LEADER_RETRY_PAUSE).await;
+        }
+    }
+
+    pub(crate) async fn remove_node_here(&self, id: NodeId) -> Result<BTreeSet<NodeId>, MembershipError> {
+        if self.leader() != Some(self.id) || id == self.id {
+            return Err(MembershipError::NoLeader);
+        }
+        if !wire::is_node_id(id) {
+            return Err(MembershipError::NotAllowed("node ids begin at 1".to_owned()));
+        }
+        if self.node(id).is_none() && self.removed().contains(&id) {
+            return Ok(self.voters());
+        }
+        let removed = async {
+            let _turn = self.changing.lock().await;
+            if self.removed().len() >= REMOVED_NODES {
+                return Err(MembershipError::NotAllowed(format!("{REMOVED_NODES} nodes were removed already")));
+            }
+            if self.voters().contains(&id) {
+                self.quorum_without(id).await?;
+                let learner = || ChangeMembers::RemoveVoters(BTreeSet::from([id]));
+                change(|| self.raft.change_membership(learner(), true)).await?;
+            }
+            change(|| self.raft.change_membership(self.without(id), true)).await?;
+            Ok(self.voters())
+        };
+        tokio::time::timeout(REMOVE_TIMEOUT, removed).await.map_err(|_| MembershipError::NoLeader)?
+    }
+
+    /// The change that forgets a learner and remembers that it was removed. An id that was never added is remembered
+    /// too, so that the certificate that was issued for it is worth nothing.
+    fn without(&self, id: NodeId) -> ChangeMembers<NodeId, Node> {
+        let server = self.server.borrow_watched();
+        let mut removed = wire::removed(server.membership_config.membership());
+        removed.insert(id);
+        let removed = Arc::new(removed);
+        let others = server.membership_config.nodes().filter(|(other, _)| **other != id);
+        let others = others.map(|(other, node)| (*other, Node { removed: removed.clone(), ..node.clone() })).collect();
+        let remember = ChangeMembers::SetNodes(others);
+        if server.membership_config.get_node(&id).is_none() {
+            return remember;
+        }
+        ChangeMembers::Batch(vec![ChangeMembers::RemoveNodes(BTreeSet::from([id])), remember])
+    }
+
+    /// Makes sure that the voters without `id` have a quorum of nodes that answer and take entries.
+    ///
+    /// A node whose disk hangs answers heartbeats all the same, so an entry that changes nothing shows which nodes can
+    /// write.
+    async fn quorum_without(&self, id: NodeId) -> Result<(), MembershipError> {
+        let remaining: Vec<NodeId> = self.voters().into_iter().filter(|voter| *voter != id).collect();
+        if remaining.is_empty() {
+            return Err(last_voter(id));
+        }
+        let needed = remaining.len() / 2 + 1;
+        let same = || ChangeMembers::SetNodes(BTreeMap::new());
+        let shown = change(|| self.raft.change_membership(same(), true));
+        let shown = tokio::time::timeout(self.patience.sign_of_life, shown).await.map_err(|_| {
+            let why = "the cluster has no quorum now, and nobody can be removed without one. Start another voter";
+            MembershipError::NotAllowed(why.to_owned())
+        })??;
+        let mut metrics = self.raft.metrics();
+        let enough = async {
+            loop {
+                let answering = self.answering().ok_or(MembershipError::NoLeader)?;
+                let able = answering.iter().filter(|voter| remaining.contains(&voter.id) && voter.matched >= shown);
+                if able.count() >= needed {
+                    return Ok(());
+                }
+                metrics.changed().await.map_err(|_| MembershipError::NoLeader)?;
+            }
+        };
+        match tokio::time::timeout(self.patience.sign_of_life, enough).await {
+            Ok(enough) => enough,
+            Err(_) => Err(MembershipError::NotAllowed(format!(
+                "without node {id} the cluster would have no quorum: of the {} voters that would remain, {needed} have \
+                 to answer and to take what is written. Start them, or remove first what is gone",
+                remaining.len()
+            ))),
+        }
+    }
+
+    /// Waits until the learner has what this leader's log holds now.
+    async fn caught_up(&self, id: NodeId) -> Result<(), MembershipError> {
+        let mut metrics = self.raft.metrics();
+        let target = metrics.borrow_watched().last_log_index;
+        loop {
+            {
+                let metrics = metrics.borrow_watched();
+                let Some(replication) = &metrics.replication else { return Err(MembershipError::NoLeader) };
+                let matched = replication.get(&id).copied().flatten();
+                if matched.map(|id| id.index) >= target {
+                    return Ok(());
+                }
+            }
+            metrics.changed().await.map_err(|_| MembershipError::NoLeader)?;
+        }
+    }
+
+    /// All members with their addresses.
+    pub(crate) fn members(&self) -> BTreeMap<NodeId, Member> {
+        let server = self.server.borrow_watched();
+        server.membership_config.nodes().map(|(id, node)| (*id, node.member.clone())).collect()
+    }
+
+    /// Returns whether a node may propose and command here: it is a member, or this node does not know any.
+    pub(crate) fn may_command(&self, id: NodeId) -> bool {
+        let server = self.server.borrow_watched();
+        server.membership_config.get_node(&id).is_some() || server.membership_config.nodes().next().is_none()
+    }
+
+    /// Returns whether a node was removed. Only what is committed counts: it is not taken back.
+    pub(crate) fn is_removed(&self, id: NodeId) -> bool {
+        let server = self.server.borrow_watched();
+        server.committed_membership_config.nodes().any(|(_, node)| node.removed.contains(&id))
+    }
+
+    fn removed(&self) -> BTreeSet<NodeId> {
+        wire::removed(self.server.borrow_watched().membership_config.membership())
+    }
+
+    fn node(&self, id: NodeId) -> Option<Node> {
+        self.server.borrow_watched().membership_config.get_node(&id).cloned()
+    }
+
+    pub(crate) fn voters(&self) -> BTreeSet<NodeId> {
+        self.server.borrow_watched().membership_config.voter_ids().collect()
+    }
+}
+
+/// The advice for a change whose end is not known.
+fn look(id: NodeId) -> String {
+    format!("Look at `conclave cluster status`; to give the command again for node {id} is harmless")
+}
+
+/// The innermost cause of a failed call. The outer causes say only that the call has failed.
+fn root_cause(status: &tonic::Status) -> String {
+    let Some(mut cause) = status.source() else { return status.message().to_owned() };
+    while let Some(source) = cause.source() {
+        cause = source;
+    }
+    cause.to_string()
+}
+
+fn last_voter(id: NodeId) -> MembershipError {
+    MembershipError::NotAllowed(format!("node {id} is the last voter: without it there is no cluster"))
+}
+
+/// Makes a change, again for as long as another one is under way; its place in the log. The caller bounds the time.
+async fn change<F: Future<Output = ChangeResult>>(attempt: impl Fn() -> F) -> Result<u64, MembershipError> {
+    loop {
+        let error = match Box::pin(attempt()).await {
+            Ok(changed) => return Ok(changed.log_id.index),
+            Err(RaftError::APIError(error)) => error,
+            Err(error) => return Err(MembershipError::Refused(error.to_string())),
+        };
+        match error {
+            ClientWriteError::ForwardToLeader(_) => return Err(MembershipError::NoLeader),
+            ClientWriteError::ChangeMembershipError(
+                ChangeMembershipError::InProgress(_) | ChangeMembershipError::UncommittedLeaderLog(_),
+            ) => tokio::time::sleep(limits::LEADER_RETRY_PAUSE).await,
+            error => return Err(MembershipError::Refused(error.to_string())),
+        }
+    }
+}

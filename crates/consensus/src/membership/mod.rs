@@ -1,0 +1,8 @@
+//! Cluster membership: adding and removing nodes, leadership transfer, and eviction of nodes that were removed or have
+//! lost data.
+
+pub(crate) mod acked_index;
+pub(crate) mod change;
+pub(crate) mod codec;
+pub(crate) mod eviction;
+pub(crate) mod leader_transfer;

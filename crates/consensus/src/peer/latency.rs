@@ -1,0 +1,361 @@
+//! The round trips between voters. They decide on the pace of Raft's clock, and on the voter that should lead.
+//!
+//! Each node asks every other voter for its clock twice a second and measures how long the answer takes. A write waits
+//! for the nearest voters that make a quorum with their leader. So one number tells how good a leader a node is: the
+//! round trip to the farthest of these voters, which nodes tell each other in their answers. A leader hands over only
+//! to a voter that is nearer to its quorum by a factor of three.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::pin::pin;
+use std::sync::{Mutex, PoisonError, Weak};
+use std::time::{Duration, Instant};
+
+use futures_util::future::join_all;
+use proto::raft::v1 as pb;
+use types::NodeId;
+
+use crate::peer::client::PeerClient;
+use crate::raft::adaptive_clock;
+use crate::replica::{Inner, Replica};
+
+/// Pause between two measurements.
+const MEASURE_EVERY: Duration = Duration::from_millis(500);
+/// Time for an answer. A peer that takes longer is as good as away.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+/// Pause between two looks at how late this node itself is.
+const TICK: Duration = Duration::from_millis(5);
+/// Measurements that count for the choice of the leader. The shortest is taken, because a busy machine makes some of
+/// them longer and none shorter.
+const SAMPLES: usize = 4;
+/// Measurements that count for the pace, which has to change before a leader whose heartbeats are late steps down.
+const RECENT: usize = 2;
+/// The least distance for a handover: a leader is so many times, and by so much, farther from its quorum than another
+/// voter.
+const FACTOR: u32 = 3;
+const MARGIN: Duration = Duration::from_millis(100);
+/// Time between two attempts of one leader.
+const HAND_OVER_EVERY: Duration = Duration::from_secs(60);
+
+/// The last measurement of the link to another voter.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Link {
+    /// Time until the voter's answer was read here.
+    pub round_trip: Duration,
+    /// Milliseconds by which the voter's clock is ahead of this node's, give or take half the round trip.
+    pub clock_ahead_ms: i64,
+}
+
+impl Replica {
+    /// The links to the other voters; `None` for a voter that has not answered the last time.
+    pub fn links(&self) -> BTreeMap<NodeId, Option<Link>> {
+        let link = |peer: &Peer| {
+            let Sample { took, clock_ahead_ms, .. } = (*peer.samples.back()?)?;
+            Some(Link { round_trip: took, clock_ahead_ms })
+        };
+        self.inner.round_trips.look(|known| known.peers.iter().map(|(id, peer)| (*id, link(peer))).collect())
+    }
+}
+
+/// The round trips that this node has measured and was told.
+pub(crate) struct RoundTrips {
+    heartbeat: Duration,
+    known: Mutex<Known>,
+}
+
+#[derive(Debug, Default)]
+struct Known {
+    peers: BTreeMap<NodeId, Peer>,
+    /// This node's own round trip to a quorum.
+    own: Option<Duration>,
+    /// This node's round trip to a quorum by the most recent measurements alone.
+    recent: Option<Duration>,
+    /// The last attempt at handing over because of it.
+    tried: Option<Instant>,
+}
+
+#[derive(Debug, Default)]
+struct Peer {
+    /// The last ones; `None` where no answer came.
+    samples: VecDeque<Option<Sample>>,
+    /// The peer's own round trip to a quorum, as it says.
+    told: Option<Duration>,
+}
+
+impl Peer {
+    fn note(&mut self, answer: Option<Answer>) {
+        if self.samples.len() == SAMPLES {
+            self.samples.pop_front();
+        }
+        self.samples.push_back(answer.map(|answer| answer.sample));
+        self.told = answer.and_then(|answer| answer.told);
+    }
+
+    /// The shortest of so many of the last measurements.
+    fn shortest(&self, samples: usize, part: fn(Sample) -> Duration) -> Option<Duration> {
+        self.samples.iter().rev().take(samples).copied().flatten().map(part).min()
+    }
+}
+
+/// One measurement.
+#[derive(Clone, Copy, Debug)]
+struct Sample {
+    /// The time until the answer was read here. Heartbeats take as long.
+    took: Duration,
+    /// Time without this node's own delays: a leader that is busy is not far away.
+    distance: Duration,
+    /// See [`Link::clock_ahead_ms`].
+    clock_ahead_ms: i64,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Answer {
+    sample: Sample,
+    told: Option<Duration>,
+}
+
+impl Known {
+    /// Takes the answers of all other voters.
+    fn note(&mut self, answers: Vec<(NodeId, Option<Answer>)>) {
+        self.peers.retain(|id, _| answers.iter().any(|(asked, _)| asked == id));
+        for (id, answer) in answers {
+            self.peers.entry(id).or_default().note(answer);
+        }
+        self.own = self.to_quorum(SAMPLES, |sample| sample.distance);
+        self.recent = self.to_quorum(RECENT, |sample| sample.took);
+    }
+
+    /// The round trip to the farthest of the nearest voters that make a quorum with this node.
+    fn to_quorum(&self, samples: usize, part: fn(Sample) -> Duration) -> Option<Duration> {
+        let mut others: Vec<Duration> = self.peers.values().filter_map(|peer| peer.shortest(samples, part)).collect();
+        others.sort_unstable();
+        let needed = self.peers.len().div_ceil(2);
+        others.get(needed.checked_sub(1)?).copied()
+    }
+
+    /// The voter that should lead instead of this node, if there is one.
+    fn better_leader(&self) -> Option<(NodeId, Duration)> {
+        let own = self.own?;
+        let told = self.peers.iter().filter_map(|(id, peer)| Some((*id, peer.told?)));
+        told.min_by_key(|(_, told)| *told).filter(|(_, told)| own > *told * FACTOR && own > *told + MARGIN)
+    }
+}
+
+/// The pace at which heartbeats are answered in time, three quarters of an interval, with half as much to spare. It
+/// goes down only when it would not soon go up again.
+fn needed_pace(current: u32, heartbeat: Duration, round_trip: Duration) -> u32 {
+    let pace = |round_trip: Duration| {
+        let pace = (round_trip * 2).as_micros().div_ceil(heartbeat.as_micros().max(1));
+        u32::try_from(pace).unwrap_or(u32::MAX).max(1)
+    };
+    let (needed, with_some_more) = (pace(round_trip), pace(round_trip * 5 / 4));
+    if needed > current { needed } else { current.min(with_some_more) }
+}
+
+impl RoundTrips {
+    pub(crate) fn new(heartbeat: Duration) -> Self {
+        Self { heartbeat, known: Mutex::default() }
+    }
+
+    /// This node's round trip to a quorum in microseconds, as it is told to peers; 0 when it is not known.
+    pub(crate) fn told(&self) -> u64 {
+        self.look(|known| known.own).map_or(0, |own| u64::try_from(own.as_micros()).unwrap_or(u64::MAX).max(1))
+    }
+
+    fn look<T>(&self, look: impl FnOnce(&mut Known) -> T) -> T {
+        // A panic leaves measurements that are true.
+        look(&mut self.known.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// Sets the pace of Raft's clock by what was measured.
+    fn adapt(&self) {
+        let Some(round_trip) = self.look(|known| known.recent) else { return };
+        let before = adaptive_clock::current();
+        let needed = needed_pace(before, self.heartbeat, round_trip);
+        let pace = needed.min(adaptive_clock::SLOWEST);
+        if pace == before {
+            return;
+        }
+        adaptive_clock::change(pace);
+        let heartbeat = self.heartbeat * pace;
+        if needed > pace {
+            tracing::warn!(
+                ?round_trip,
+                ?heartbeat,
+                "the round trip to a quorum is too long for raft's intervals: set `[raft] heartbeat_ms = {}` on all nodes",
+                (round_trip * 2).as_millis()
+            );
+        } else {
+            tracing::info!(?round_trip, ?heartbeat, "raft's intervals follow the round trip to a quorum");
+        }
+    }
+}
+
+/// Measures until the replica is gone.
+pub(crate) async fn run(inner: Weak<Inner>) {
+    while let Some(inner) = inner.upgrade().filter(|inner| !inner.has_stopped()) {
+        inner.measure().await;
+        inner.round_trips.adapt();
+        inner.leave_to_better_leader().await;
+        drop(inner);
+        tokio::time::sleep(MEASURE_EVERY).await;
+    }
+}
+
+impl Inner {
+    async fn measure(&self) {
+        let voters = self.voters();
+        let others = voters.into_iter().filter(|id| *id != self.id);
+        let calls = join_all(others.map(async |id| (id, self.measure_to(id).await)));
+        let (mut answers, delay) = with_delay(calls).await;
+        // The question may have waited as long as the answer.
+        for sample in answers.iter_mut().filter_map(|(_, answer)| Some(&mut answer.as_mut()?.sample)) {
+            sample.distance = sample.took.saturating_sub(delay * 2);
+        }
+        self.round_trips.look(|known| known.note(answers));
+    }
+
+    async fn measure_to(&self, id: NodeId) -> Option<Answer> {
+        let (began, asked_at) = (Instant::now(), self.clock.now());
+        let call = async |mut peer: PeerClient| peer.local_clock(pb::LocalClockRequest {}).await;
+        let answer = self.ask(id, ANSWER_TIMEOUT, call).await.ok()?;
+        let told = Some(answer.quorum_round_trip_us).filter(|told| *told > 0).map(Duration::from_micros);
+        let took = began.elapsed();
+        let clock_ahead_ms = answer.now_ms.wrapping_sub(asked_at.plus(took / 2).as_millis()).cast_signed();
+        Some(Answer { sample: Sample { took, distance: took, clock_ahead_ms }, told })
+    }
+
+    /// Hands leadership to a voter that is much nearer to a quorum, if this node leads and has not tried lately.
+    async fn leave_to_better_leader(&self) {
+        if self.leader() != Some(self.id) || self.is_stopping() {
+            return;
+        }
+        let better = self.round_trips.look(|known| {
+            let (id, its) = known.better_leader()?;
+            if known.tried.is_some_and(|tried| tried.elapsed() < HAND_OVER_EVERY) {
+                return None;
+            }
+            known.tried = Some(Instant::now());
+            Some((id, its, known.own))
+        });
+        let Some((to, its, own)) = better else { return };
+        tracing::warn!(
+            %to,
+            own_round_trip = ?own.unwrap_or_default(),
+            its_round_trip = ?its,
+            "this leader is much farther from a quorum than another voter, and hands over"
+        );
+        if let Err(error) = self.hand_over(Some(to)).await {
+            tracing::warn!(%error, "the leadership stays far from a quorum");
+        }
+    }
+}
+
+/// Does `work`, and answers the longest time by which this node's runtime was late meanwhile.
+async fn with_delay<T>(work: impl Future<Output = T>) -> (T, Duration) {
+    let mut work = pin!(work);
+    let mut worst = Duration::ZERO;
+    loop {
+        let due = Instant::now() + TICK;
+        let done = tokio::select! {
+            biased;
+            done = &mut work => Some(done),
+            () = tokio::time::sleep_until(due.into()) => None,
+        };
+        worst = worst.max(Instant::now().saturating_duration_since(due));
+        if let Some(done) = done {
+            return (done, worst);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn ms(ms: u64) -> Duration {
+        Duration::from_millis(ms)
+    }
+
+    fn answer(took: u64, told: Option<u64>) -> Answer {
+        Answer { sample: Sample { took: ms(took), distance: ms(took), clock_ahead_ms: 0 }, told: told.map(ms) }
+    }
+
+    /// The knowledge of a node after some measurements; each peer is its round trip and what it says of its own.
+    fn known(peers: &[(Option<u64>, Option<u64>)]) -> Known {
+        let mut known = Known::default();
+        for _ in 0..SAMPLES {
+            let answers =
+                peers.iter().zip(2..).map(|((took, told), id)| (NodeId(id), took.map(|took| answer(took, *told))));
+            known.note(answers.collect());
+        }
+        known
+    }
+
+    #[test]
+    fn the_round_trip_to_a_quorum_is_that_of_the_last_voter_which_it_needs() {
+        let own = |peers: &[Option<u64>]| {
+            let peers: Vec<_> = peers.iter().map(|took| (*took, None)).collect();
+            known(&peers).own
+        };
+        assert_eq!(own(&[]), None);
+        assert_eq!(own(&[Some(7)]), Some(ms(7)));
+        assert_eq!(own(&[Some(9), Some(7)]), Some(ms(7)));
+        assert_eq!(own(&[Some(9), None]), Some(ms(9)));
+        assert_eq!(own(&[Some(9), Some(1), Some(5)]), Some(ms(5)));
+        assert_eq!(own(&[Some(9), Some(1), Some(5), Some(6)]), Some(ms(5)));
+        assert_eq!(own(&[Some(9), None, None, None]), None);
+    }
+
+    #[test]
+    fn one_late_answer_changes_nothing_two_the_pace_and_four_who_leads() {
+        let mut known = known(&[(Some(1), None), (Some(1), None)]);
+        let late = |known: &mut Known| {
+            let answer = Some(answer(450, None));
+            known.note(vec![(NodeId(2), answer), (NodeId(3), answer)]);
+            (known.recent.unwrap().as_millis(), known.own.unwrap().as_millis())
+        };
+        let seen: Vec<_> = (0..SAMPLES).map(|_| late(&mut known)).collect();
+        assert_eq!(seen, [(1, 1), (450, 1), (450, 1), (450, 450)]);
+        // A voter that was removed is forgotten.
+        known.note(vec![(NodeId(3), None)]);
+        assert_eq!((known.peers.len(), known.own), (1, Some(ms(450))));
+    }
+
+    #[test]
+    fn a_leader_leaves_only_to_a_voter_that_is_much_nearer_to_a_quorum() {
+        let better = |own, told: [Option<u64>; 2]| {
+            known(&told.map(|told| (Some(own), told))).better_leader().map(|(id, _)| id.0)
+        };
+        assert_eq!(better(450, [Some(2), Some(1)]), Some(3));
+        assert_eq!(better(450, [Some(2), None]), Some(2));
+        assert_eq!(better(450, [None, None]), None);
+        // All are equally slow, or the gain is small.
+        assert_eq!(better(450, [Some(450), Some(440)]), None);
+        assert_eq!(better(450, [Some(150), Some(450)]), None);
+        assert_eq!(better(90, [Some(1), Some(1)]), None);
+        // The one that takes over finds no reason to hand back.
+        assert_eq!(better(1, [Some(450), Some(1)]), None);
+    }
+
+    #[tokio::test]
+    async fn a_node_that_is_busy_itself_knows_it() {
+        let busy = async {
+            tokio::task::yield_now().await;
+            std::thread::sleep(ms(80));
+        };
+        let ((), delay) = with_delay(busy).await;
+        assert!(delay >= ms(70), "{delay:?}");
+    }
+
+    #[test]
+    fn the_pace_leaves_time_for_an_answer_and_does_not_waver() {
+        let pace = |current, round_trip| needed_pace(current, ms(150), ms(round_trip));
+        assert_eq!([0, 1, 75, 76, 143, 444, 1_020].map(|round_trip| pace(1, round_trip)), [1, 1, 1, 2, 2, 6, 14]);
+        for round_trip in 1..2_000 {
+            let found = pace(1, round_trip);
+            assert!(ms(150) * found * 3 / 4 >= ms(round_trip) * 3 / 2, "{round_trip}");
+            assert_eq!(pace(found, round_trip), found, "{round_trip}");
+        }
+        assert_eq!([pace(6, 440), pace(6, 360), pace(6, 250), pace(6, 1)], [6, 6, 5, 1]);
+    }
+}

@@ -1,0 +1,197 @@
+//! The peer port of a node that is sealed: it says so, and takes the order to stay sealed.
+//!
+//! Both are for members that prove a barrier term. A node that knows no terms, because it has not run unsealed since it
+//! began to write them down, refuses both; its peers see in the exchange of the connection that it is sealed.
+
+use std::fmt;
+use std::io;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::Stream;
+use net::PeerIdentity;
+use net::exchange::{Exchanging, PeerLink, Proven, ServingExchange};
+use proto::cluster::v1::Role;
+use proto::raft::v1 as pb;
+use proto::raft::v1::raft_server::{Raft, RaftServer};
+use tonic::service::Routes;
+use tonic::{Request, Response, Status, Streaming};
+use types::{ClusterId, NodeId};
+
+use crate::peer::auth_gate::Gate;
+use crate::peer::handshake::{Serving, lasts};
+use crate::peer::known_peers::KnownPeers;
+
+/// The service of the peer port while the node is sealed, and the exchange of its connections.
+#[derive(Clone)]
+pub struct SealedPeer {
+    version: &'static str,
+    cluster: ClusterId,
+    node: NodeId,
+    known: Arc<KnownPeers>,
+    mark: Arc<dyn Fn() -> io::Result<()> + Send + Sync>,
+}
+
+impl fmt::Debug for SealedPeer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("SealedPeer").field("version", &self.version).finish_non_exhaustive()
+    }
+}
+
+impl SealedPeer {
+    /// A node that runs that version. `mark` is called when an operator seals the cluster, and keeps the node from
+    /// being unsealed by anything else than an operator; it may block.
+    pub fn new(
+        version: &'static str,
+        cluster: ClusterId,
+        node: NodeId,
+        known: KnownPeers,
+        mark: impl Fn() -> io::Result<()> + Send + Sync + 'static,
+    ) -> Self {
+        Self { version, cluster, node, known: Arc::new(known), mark: Arc::new(mark) }
+    }
+
+    /// The routes of the peer port. They are seldom asked, so the caller's crate compiles them, without optimization.
+    #[inline]
+    pub fn into_routes(self) -> Routes {
+        Routes::new(Gate::new(RaftServer::new(self)))
+    }
+}
+
+impl ServingExchange for SealedPeer {
+    fn run<'a>(&'a self, caller: &'a PeerIdentity, link: PeerLink<'a>) -> Exchanging<'a, Proven> {
+        Box::pin(Serving::Sealed { known: &self.known, cluster: self.cluster }.run(self.node, caller, link))
+    }
+
+    fn lasts(&self, proven: Proven, age: Duration) -> bool {
+        lasts(proven, age, 0)
+    }
+}
+
+fn sealed<T>() -> Result<Response<T>, Status> {
+    Err(Status::unavailable("the node is sealed"))
+}
+
+#[tonic::async_trait]
+impl Raft for SealedPeer {
+    type AppendStream = Pin<Box<dyn Stream<Item = Result<pb::AppendResponse, Status>> + Send>>;
+    type BackupStream = Pin<Box<dyn Stream<Item = Result<pb::BackupResponse, Status>> + Send>>;
+
+    async fn local_status(
+        &self,
+        _: Request<pb::LocalStatusRequest>,
+    ) -> Result<Response<pb::LocalStatusResponse>, Status> {
+        Ok(Response::new(pb::LocalStatusResponse {
+            role: Role::Unspecified.into(),
+            sealed: true,
+            version: self.version.to_owned(),
+            ..pb::LocalStatusResponse::default()
+        }))
+    }
+
+    /// Marks the node as sealed by an operator; it is sealed already.
+    async fn local_seal(&self, _: Request<pb::LocalSealRequest>) -> Result<Response<pb::LocalSealResponse>, Status> {
+        let mark = self.mark.clone();
+        let marked = tasks::blocking(move || mark()).await.map_err(io::Error::other);
+        marked.flatten().map_err(|error| Status::internal(format!("the seal cannot be kept: {error}")))?;
+        Ok(Response::new(pb::LocalSealResponse {}))
+    }
+
+    async fn append(&self, _: Request<Streaming<pb::AppendRequest>>) -> Result<Response<Self::AppendStream>, Status> {
+        sealed()
+    }
+
+    async fn heartbeat(&self, _: Request<pb::AppendRequest>) -> Result<Response<pb::AppendResponse>, Status> {
+        sealed()
+    }
+
+    async fn vote(&self, _: Request<pb::VoteRequest>) -> Result<Response<pb::VoteResponse>, Status> {
+        sealed()
+    }
+
+    async fn pre_vote(&self, _: Request<pb::VoteRequest>) -> Result<Response<pb::VoteResponse>, Status> {
+        sealed()
+    }
+
+    async fn snapshot(
+        &self,
+        _: Request<Streaming<pb::SnapshotRequest>>,
+    ) -> Result<Response<pb::SnapshotResponse>, Status> {
+        sealed()
+    }
+
+    async fn transfer_leader(
+        &self,
+        _: Request<pb::TransferLeaderRequest>,
+    ) -> Result<Response<pb::TransferLeaderResponse>, Status> {
+        sealed()
+    }
+
+    async fn propose(&self, _: Request<pb::ProposeRequest>) -> Result<Response<pb::ProposeResponse>, Status> {
+        sealed()
+    }
+
+    async fn read_index(&self, _: Request<pb::ReadIndexRequest>) -> Result<Response<pb::ReadIndexResponse>, Status> {
+        sealed()
+    }
+
+    async fn supersede(&self, _: Request<pb::SupersedeRequest>) -> Result<Response<pb::SupersedeResponse>, Status> {
+        sealed()
+    }
+
+    async fn local_checkpoint(
+        &self,
+        _: Request<pb::LocalCheckpointRequest>,
+    ) -> Result<Response<pb::LocalCheckpointResponse>, Status> {
+        sealed()
+    }
+
+    async fn local_holdings(
+        &self,
+        _: Request<pb::LocalHoldingsRequest>,
+    ) -> Result<Response<pb::LocalHoldingsResponse>, Status> {
+        sealed()
+    }
+
+    async fn local_digest(
+        &self,
+        _: Request<pb::LocalDigestRequest>,
+    ) -> Result<Response<pb::LocalDigestResponse>, Status> {
+        sealed()
+    }
+
+    async fn local_clock(&self, _: Request<pb::LocalClockRequest>) -> Result<Response<pb::LocalClockResponse>, Status> {
+        sealed()
+    }
+
+    async fn change_membership(
+        &self,
+        _: Request<pb::ChangeMembershipRequest>,
+    ) -> Result<Response<pb::ChangeMembershipResponse>, Status> {
+        sealed()
+    }
+
+    async fn hand_over(&self, _: Request<pb::HandOverRequest>) -> Result<Response<pb::HandOverResponse>, Status> {
+        sealed()
+    }
+
+    async fn backup(&self, _: Request<pb::BackupRequest>) -> Result<Response<Self::BackupStream>, Status> {
+        sealed()
+    }
+
+    async fn read_trail(&self, _: Request<pb::ReadTrailRequest>) -> Result<Response<pb::ReadTrailResponse>, Status> {
+        sealed()
+    }
+
+    async fn verify_trail(
+        &self,
+        _: Request<pb::VerifyTrailRequest>,
+    ) -> Result<Response<pb::VerifyTrailResponse>, Status> {
+        sealed()
+    }
+
+    async fn give_terms(&self, _: Request<pb::GiveTermsRequest>) -> Result<Response<pb::GiveTermsResponse>, Status> {
+        sealed()
+    }
+}

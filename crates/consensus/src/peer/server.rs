@@ -1,0 +1,596 @@
+//! The serving half of the peer protocol.
+//!
+//! The sender of every message is the node that its certificate names; a vote of another node in it is refused. A
+//! certificate proves no more than that: the caller has proven a barrier term before (`peer_proof`, `peer_gate`).
+//!
+//! Raft's own messages are taken from every such node of the cluster that was not removed, because a node that is
+//! behind may not know its leader as a member yet. Everything else is taken only from members. This node refuses
+//!
+//! * a call that means another data directory: this node has lost what it voted and acknowledged under its id;
+//! * a call of a node whose data directory is an older copy (`boots`);
+//! * Raft's messages while its own directory may be an older copy (`standing`).
+//!
+//! A heartbeat is answered without the disk. openraft would sync all earlier entries first, so each read would wait for
+//! the writes of others, and for ever on a disk that hangs.
+
+use std::fmt;
+use std::future;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+use futures_util::{Stream, StreamExt};
+use net::exchange::{Exchanging, PeerLink, Proven, ServingExchange};
+use net::{ConnectionInfo, PeerIdentity};
+use openraft::async_runtime::watch::WatchReceiver;
+use proto::raft::v1 as pb;
+use proto::raft::v1::raft_server::{Raft, RaftServer};
+use state::Level;
+use storage::{SnapshotError, SnapshotReceiver};
+use tokio::sync::oneshot;
+use tonic::service::Routes;
+use tonic::{Request, Response, Status, Streaming};
+use types::{NodeId, limits};
+
+use crate::data_dir::rollback_detection::BOOTS_METADATA;
+use crate::maintenance::compaction;
+use crate::maintenance::upgrade;
+use crate::membership::change::MembershipError;
+use crate::membership::eviction::{self, DATA_METADATA, Expelled, IN_DOUBT};
+use crate::membership::leader_transfer::TransferError;
+use crate::peer::audit_replication;
+use crate::peer::auth_gate::Gate;
+use crate::peer::handshake::{Serving, lasts};
+use crate::peer::unseal;
+use crate::raft::checkpoint::meta_of;
+use crate::raft::type_config::{AppendRequest, AppendResponse, Config, LogId, Member, Snapshot, Vote};
+use crate::raft::wire::{self, Malformed};
+use crate::replica::Inner;
+
+/// Heartbeats that may be answered while the disk is still busy with what came before them: seconds of reads. Further
+/// ones wait for the disk, so that a disk that hangs does not fill the memory.
+pub(crate) const EARLY_ANSWERS: usize = 16_384;
+
+/// The service of the peer port, and the exchange of its connections.
+#[derive(Clone)]
+pub struct PeerService {
+    inner: Arc<Inner>,
+}
+
+impl fmt::Debug for PeerService {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "PeerService({})", self.inner.id)
+    }
+}
+
+impl PeerService {
+    pub(crate) fn new(inner: Arc<Inner>) -> Self {
+        Self { inner }
+    }
+
+    /// The routes of the peer port, with its bounds.
+    pub fn into_routes(self) -> Routes {
+        let server = RaftServer::new(self)
+            .max_decoding_message_size(limits::PEER_MESSAGE_BYTES)
+            .max_encoding_message_size(limits::PEER_MESSAGE_BYTES);
+        Routes::new(Gate::new(server))
+    }
+
+    /// The sender of a message of Raft. A node that may be an older copy takes none.
+    fn sender<T>(&self, request: &Request<T>) -> Result<NodeId, Status> {
+        let sender = self.caller(request)?;
+        if self.inner.peers.is_mute() { Err(Status::permission_denied(IN_DOUBT)) } else { Ok(sender) }
+    }
+
+    /// The node that the connection's certificate names; it must be of this cluster.
+    fn caller<T>(&self, request: &Request<T>) -> Result<NodeId, Status> {
+        let node = self.node(request)?;
+        if self.inner.is_removed(node) {
+            return Err(eviction::removed());
+        }
+        self.inner.must_be_of_this_life(request.metadata())?;
+        self.must_be_meant(request)?;
+        self.inner.peers.boots.hear(node, request.metadata())?;
+        Ok(node)
+    }
+
+    /// The same of any life of the cluster.
+    fn node<T>(&self, request: &Request<T>) -> Result<NodeId, Status> {
+        let identity = request.extensions().get::<ConnectionInfo>().and_then(|info| info.peer_identity.as_ref());
+        let identity = identity.ok_or_else(|| Status::unauthenticated("no node certificate"))?;
+        if identity.cluster == self.inner.cluster {
+            Ok(identity.node)
+        } else {
+            Err(Status::permission_denied("a node of another cluster"))
+        }
+    }
+
+    fn must_be_meant<T>(&self, request: &Request<T>) -> Result<(), Status> {
+        if self.inner.peers.boots.is_told(request.metadata()) {
+            self.inner.peers.standing.doubt();
+        }
+        if self.inner.expelled().is_some_and(Expelled::is_mute) {
+            return Err(Status::permission_denied(IN_DOUBT));
+        }
+        let named = request.metadata().get(DATA_METADATA).map(|named| named.to_str().unwrap_or_default());
+        if eviction::is_meant(named, self.inner.data) {
+            return Ok(());
+        }
+        // A node that knows of members has its data, so the caller is wrong.
+        if self.inner.members().is_empty() {
+            self.inner.peers.standing.is_not_meant();
+        }
+        Err(eviction::other_data())
+    }
+
+    /// An answer, with what this node says of its own data directory.
+    fn answer<T>(&self, message: T) -> Response<T> {
+        let mut response = Response::new(message);
+        response.metadata_mut().insert(BOOTS_METADATA, self.inner.peers.boots.own_text());
+        response
+    }
+
+    /// The sender, which must be a member, unless this node does not know any yet.
+    fn member<T>(&self, request: &Request<T>) -> Result<NodeId, Status> {
+        let sender = self.caller(request)?;
+        if self.inner.may_command(sender) { Ok(sender) } else { Err(Status::permission_denied("not a member")) }
+    }
+}
+
+impl ServingExchange for PeerService {
+    fn run<'a>(&'a self, caller: &'a PeerIdentity, link: PeerLink<'a>) -> Exchanging<'a, Proven> {
+        let caller_is_removed = self.inner.is_removed(caller.node);
+        Box::pin(Serving::Open { barrier: &self.inner.barrier, caller_is_removed }.run(self.inner.id, caller, link))
+    }
+
+    fn lasts(&self, proven: Proven, age: Duration) -> bool {
+        lasts(proven, age, self.inner.barrier.oldest_term())
+    }
+}
+
+fn must_be_from(sender: NodeId, vote: &Vote) -> Result<(), Status> {
+    if vote.leader_id.node_id == sender {
+        Ok(())
+    } else {
+        Err(Status::permission_denied("the vote is of another node than the certificate"))
+    }
+}
+
+/// The places in the log that a request tells of.
+fn ids_of(request: &AppendRequest) -> impl Iterator<Item = LogId> {
+    request.prev_log_id.into_iter().chain(request.entries.iter().map(|entry| entry.log_id))
+}
+
+impl Inner {
+    /// Takes a heartbeat, and answers without waiting for the disk where that says nothing.
+    ///
+    /// openraft answers once all that was appended before is synced. But a leader that confirms its leadership asks
+    /// only whether this node has promised to follow another one: it has not while its vote is the leader's, and each
+    /// promise was synced before it was given. So no read of the cluster waits for a write of others.
+    ///
+    /// It follows that a leader goes on leading with followers whose disks hang: reads are served, and writes end as
+    /// unknown.
+    async fn hear(&self, heartbeat: AppendRequest) -> Result<AppendResponse, openraft::error::RaftError<Config>> {
+        let (vote, told) = (heartbeat.vote, heartbeat.prev_log_id);
+        let raft = self.raft.clone();
+        let mut answer = Box::pin(async move { raft.append_entries(heartbeat).await });
+        // Without a write under way openraft answers at its next turn, and nothing else has to be asked.
+        tokio::select! {
+            biased;
+            answer = &mut answer => return answer,
+            () = tokio::task::yield_now() => {}
+        }
+        let Ok(early) = self.early_answers.clone().try_acquire_owned() else { return answer.await };
+        // This node has the entry that the leader asks for if the entry is committed; otherwise openraft compares the
+        // logs.
+        let (seen, follows) = oneshot::channel();
+        let look = self.raft.external_request(move |state| {
+            // The receiver is gone if the answer came first.
+            let _ = seen.send(*state.vote_ref() == vote && told.as_ref() <= state.local_committed());
+        });
+        tokio::select! {
+            biased;
+            // The answer comes first in the queue, so the look finds its effect.
+            answer = &mut answer => answer,
+            Some(true) = async { look.await.ok()?; follows.await.ok() } => {
+                // openraft keeps its own answer until the disk has caught up.
+                tasks::spawn(async move {
+                    let _until_then = early;
+                    let _unheard = answer.await;
+                });
+                Ok(AppendResponse::Success)
+            }
+        }
+    }
+
+    /// Refuses a log without an entry that was applied here.
+    ///
+    /// Raft rules that out, and openraft ends the node. But two data directories that have lost what they acknowledged
+    /// can elect each other, and then it is this node that holds what the cluster acknowledged.
+    fn must_keep_applied(&self, sender: NodeId, told: impl IntoIterator<Item = LogId>) -> Result<(), Status> {
+        let Some(applied) = self.raft.metrics().borrow_watched().last_applied else { return Ok(()) };
+        if told.into_iter().all(|id| id.index > applied.index || id <= applied) {
+            return Ok(());
+        }
+        if !self.outlived.swap(true, Ordering::Relaxed) {
+            tracing::error!(%sender, applied = applied.index, "the leader has lost entries that this node has applied");
+        }
+        Err(Status::failed_precondition("the sender has lost entries that the cluster had acknowledged"))
+    }
+}
+
+fn fatal(error: impl fmt::Display) -> Status {
+    Status::unavailable(format!("raft: {error}"))
+}
+
+#[tonic::async_trait]
+impl Raft for PeerService {
+    type AppendStream = Pin<Box<dyn Stream<Item = Result<pb::AppendResponse, Status>> + Send>>;
+    type BackupStream = Pin<Box<dyn Stream<Item = Result<pb::BackupResponse, Status>> + Send>>;
+
+    async fn append(
+        &self,
+        request: Request<Streaming<pb::AppendRequest>>,
+    ) -> Result<Response<Self::AppendStream>, Status> {
+        let sender = self.sender(&request)?;
+        // The stream ends at the first message that is broken or not the sender's.
+        let inner = self.inner.clone();
+        let requests = request.into_inner().scan((), move |(), message| {
+            if inner.peers.is_mute() || inner.peers.boots.is_reverted(sender) {
+                return future::ready(None);
+            }
+            let request = message.and_then(|message| {
+                let request = wire::append_from(message)?;
+                must_be_from(sender, &request.vote)?;
+                inner.must_keep_applied(sender, ids_of(&request))?;
+                Ok(request)
+            });
+            if let Err(status) = &request {
+                tracing::debug!(%sender, code = ?status.code(), "append stream ends");
+            }
+            future::ready(request.ok())
+        });
+        let results = self.inner.raft.stream_append(requests).map(|result| match result {
+            Ok(result) => Ok(wire::stream_result_to(result)),
+            Err(error) => Err(fatal(error)),
+        });
+        Ok(self.answer(Box::pin(results)))
+    }
+
+    async fn heartbeat(&self, request: Request<pb::AppendRequest>) -> Result<Response<pb::AppendResponse>, Status> {
+        let sender = self.sender(&request)?;
+        let mut request = request.into_inner();
+        let note = std::mem::take(&mut request.trail_note);
+        let request = wire::append_from(request)?;
+        must_be_from(sender, &request.vote)?;
+        self.inner.must_keep_applied(sender, ids_of(&request))?;
+        let response = wire::append_response_to(self.inner.hear(request).await.map_err(fatal)?);
+        let is_witness = self.inner.witness(sender, &note);
+        let trail_note = self.inner.trail.get().map(|trail| trail.empty_note()).unwrap_or_default();
+        Ok(self.answer(pb::AppendResponse { is_witness, trail_note, ..response }))
+    }
+
+    async fn vote(&self, request: Request<pb::VoteRequest>) -> Result<Response<pb::VoteResponse>, Status> {
+        let sender = self.sender(&request)?;
+        let request = wire::vote_request_from(request.into_inner())?;
+        must_be_from(sender, &request.vote)?;
+        let response = self.inner.raft.vote(request).await.map_err(fatal)?;
+        Ok(self.answer(wire::vote_response_to(&response)))
+    }
+
+    async fn pre_vote(&self, request: Request<pb::VoteRequest>) -> Result<Response<pb::VoteResponse>, Status> {
+        let sender = self.sender(&request)?;
+        let request = wire::vote_request_from(request.into_inner())?;
+        must_be_from(sender, &request.vote)?;
+        let response = self.inner.raft.pre_vote(request).await.map_err(fatal)?;
+        Ok(self.answer(wire::vote_response_to(&response)))
+    }
+
+    async fn snapshot(
+        &self,
+        request: Request<Streaming<pb::SnapshotRequest>>,
+    ) -> Result<Response<pb::SnapshotResponse>, Status> {
+        use pb::snapshot_request::Part;
+        let sender = self.sender(&request)?;
+        let _only =
+            self.inner.receiving.try_lock().map_err(|_| Status::resource_exhausted("one snapshot at a time"))?;
+        let mut parts = request.into_inner();
+        let Some(Part::Vote(vote)) = next_part(&mut parts).await? else {
+            return Err(Malformed("with a snapshot that does not begin with a vote").into());
+        };
+        let vote = wire::vote_from(Some(vote))?;
+        must_be_from(sender, &vote)?;
+        let snapshot = self.receive(parts).await?;
+        if snapshot.meta.last_log_id.is_some_and(|last| last.leader_id > vote.leader_id) {
+            return Err(Malformed("with a snapshot that is newer than its sender's term").into());
+        }
+        self.inner.must_keep_applied(sender, snapshot.meta.last_log_id)?;
+        tracing::info!(%sender, index = snapshot.meta.last_log_id.map(|id| id.index), "snapshot received");
+        let response = Box::pin(self.inner.raft.install_full_snapshot(vote, snapshot)).await.map_err(fatal)?;
+        Ok(self.answer(pb::SnapshotResponse { vote: Some(wire::vote_to(&response.vote)) }))
+    }
+
+    async fn transfer_leader(
+        &self,
+        request: Request<pb::TransferLeaderRequest>,
+    ) -> Result<Response<pb::TransferLeaderResponse>, Status> {
+        let sender = self.sender(&request)?;
+        let request = wire::transfer_from(request.into_inner())?;
+        must_be_from(sender, request.from_leader())?;
+        let response = self.inner.raft.handle_transfer_leader(request).await.map_err(fatal)?;
+        Ok(self.answer(wire::transfer_response_to(response)))
+    }
+
+    async fn propose(&self, request: Request<pb::ProposeRequest>) -> Result<Response<pb::ProposeResponse>, Status> {
+        let follower = self.member(&request)?;
+        Ok(self.answer(self.inner.append_forwarded(follower, &request.into_inner().proposals).await))
+    }
+
+    async fn read_index(
+        &self,
+        request: Request<pb::ReadIndexRequest>,
+    ) -> Result<Response<pb::ReadIndexResponse>, Status> {
+        use pb::read_index_response::Result as Answer;
+        let member = self.member(&request)?;
+        let leader = self.inner.leader();
+        if leader != Some(self.inner.id) {
+            let answer = Answer::NotLeader(wire::not_leader_to(leader));
+            return Ok(self.answer(pb::ReadIndexResponse { result: Some(answer), ..Default::default() }));
+        }
+        let deadline = Instant::now() + limits::FORWARD_TIMEOUT;
+        let index = self.inner.rounds.read_index(deadline).await.map_err(|e| Status::unavailable(e.to_string()))?;
+        let access_index = if request.get_ref().access { self.inner.access_index(index).await } else { 0 };
+        let is_witness = self.inner.witness(member, &request.get_ref().trail_note);
+        Ok(self.answer(pb::ReadIndexResponse { result: Some(Answer::Index(index)), access_index, is_witness }))
+    }
+
+    async fn supersede(
+        &self,
+        request: Request<pb::SupersedeRequest>,
+    ) -> Result<Response<pb::SupersedeResponse>, Status> {
+        self.node(&request)?;
+        let told = request.into_inner();
+        Ok(Response::new(Box::pin(self.inner.hear_of_founding(&told)).await))
+    }
+
+    async fn local_status(
+        &self,
+        request: Request<pb::LocalStatusRequest>,
+    ) -> Result<Response<pb::LocalStatusResponse>, Status> {
+        self.member(&request)?;
+        // Peers ask this node for their own standing, and an expelled node does not learn any more what the cluster
+        // knows of them.
+        if self.inner.expelled().is_some() {
+            return Err(Status::failed_precondition("this node does not belong to its cluster any more"));
+        }
+        let status = wire::status_to(&self.inner.status(), self.inner.version, self.inner.data);
+        let (stopping, without_trail) = (self.inner.is_stopping(), !self.inner.takes_records());
+        Ok(self.answer(pb::LocalStatusResponse { stopping, without_trail, ..status }))
+    }
+
+    async fn local_clock(
+        &self,
+        request: Request<pb::LocalClockRequest>,
+    ) -> Result<Response<pb::LocalClockResponse>, Status> {
+        self.member(&request)?;
+        let (now_ms, quorum_round_trip_us) = (self.inner.clock.now().as_millis(), self.inner.round_trips.told());
+        Ok(self.answer(pb::LocalClockResponse { now_ms, quorum_round_trip_us }))
+    }
+
+    async fn local_checkpoint(
+        &self,
+        request: Request<pb::LocalCheckpointRequest>,
+    ) -> Result<Response<pb::LocalCheckpointResponse>, Status> {
+        self.member(&request)?;
+        let (compact, level) = (request.get_ref().compact, request.get_ref().level);
+        let compacted = match (compact, level) {
+            (false, _) => Ok(()),
+            (true, 0) => Box::pin(self.inner.compact()).await,
+            (true, level) => upgrade::forget_above(self.inner.clone(), Level(level)).await,
+        };
+        compacted.map_err(|error| Status::aborted(error.to_string()))?;
+        let checkpoint = self.inner.checkpoint_now().await.map_err(fatal)?;
+        Ok(self.answer(pb::LocalCheckpointResponse { checkpoint }))
+    }
+
+    async fn local_holdings(
+        &self,
+        request: Request<pb::LocalHoldingsRequest>,
+    ) -> Result<Response<pb::LocalHoldingsResponse>, Status> {
+        self.member(&request)?;
+        let holdings = self.inner.holdings().await.map_err(fatal)?;
+        Ok(self.answer(compaction::holdings_to(&holdings)))
+    }
+
+    async fn local_digest(
+        &self,
+        request: Request<pb::LocalDigestRequest>,
+    ) -> Result<Response<pb::LocalDigestResponse>, Status> {
+        self.member(&request)?;
+        let (applied, digest) = self.inner.digest().await;
+        Ok(self.answer(pb::LocalDigestResponse { applied, digest: digest.to_vec().into() }))
+    }
+
+    async fn change_membership(
+        &self,
+        request: Request<pb::ChangeMembershipRequest>,
+    ) -> Result<Response<pb::ChangeMembershipResponse>, Status> {
+        use pb::change_membership_request::Change;
+        use pb::change_membership_response::Result as Answer;
+        self.member(&request)?;
+        let changed = match request.into_inner().change.ok_or(Malformed("without a change of the membership"))? {
+            Change::Add(add) => {
+                let member = Member { peer_address: add.peer_address, client_address: add.client_address };
+                Box::pin(self.inner.add_node_here(NodeId(add.id), member)).await
+            }
+            Change::Remove(id) => Box::pin(self.inner.remove_node_here(NodeId(id))).await,
+        };
+        let answer = match changed {
+            Ok(voters) => Answer::Voters(pb::VoterSet { ids: voters.into_iter().map(|id| id.0).collect() }),
+            Err(MembershipError::NoLeader) => Answer::NotLeader(wire::not_leader_to(self.inner.leader())),
+            Err(error @ MembershipError::IdTaken(_)) => return Err(Status::already_exists(error.to_string())),
+            Err(MembershipError::NotAllowed(why)) => return Err(Status::failed_precondition(why)),
+            Err(MembershipError::Refused(why)) => return Err(Status::aborted(why)),
+            Err(MembershipError::Unfinished(why)) => return Err(Status::deadline_exceeded(why)),
+        };
+        Ok(self.answer(pb::ChangeMembershipResponse { result: Some(answer) }))
+    }
+
+    async fn hand_over(&self, request: Request<pb::HandOverRequest>) -> Result<Response<pb::HandOverResponse>, Status> {
+        use pb::hand_over_response::Result as Answer;
+        self.member(&request)?;
+        let answer = match self.inner.hand_over(wire::known(request.into_inner().to)).await {
+            Ok(leader) | Err(TransferError::AnotherLeads { leader, .. }) => Answer::Leader(leader.0),
+            Err(TransferError::NoLeader) => Answer::NotLeader(wire::not_leader_to(self.inner.leader())),
+            Err(error) => return Err(error.into()),
+        };
+        Ok(self.answer(pb::HandOverResponse { result: Some(answer) }))
+    }
+
+    async fn backup(&self, request: Request<pb::BackupRequest>) -> Result<Response<Self::BackupStream>, Status> {
+        self.member(&request)?;
+        let backup = self.inner.make_backup(request.into_inner(), Instant::now() + limits::FORWARD_TIMEOUT).await;
+        let backup = backup.map_err(|error| Status::aborted(error.to_string()))?;
+        Ok(self.answer(Box::pin(backup.into_messages())))
+    }
+
+    async fn read_trail(
+        &self,
+        request: Request<pb::ReadTrailRequest>,
+    ) -> Result<Response<pb::ReadTrailResponse>, Status> {
+        self.member(&request)?;
+        Ok(self.answer(self.inner.trail_after(request.into_inner()).await?))
+    }
+
+    async fn verify_trail(
+        &self,
+        request: Request<pb::VerifyTrailRequest>,
+    ) -> Result<Response<pb::VerifyTrailResponse>, Status> {
+        self.member(&request)?;
+        let chains = self.inner.verify_trail().await.map_err(|error| Status::aborted(error.to_string()))?;
+        Ok(self.answer(pb::VerifyTrailResponse { chains: chains.iter().map(audit_replication::chain_to).collect() }))
+    }
+
+    async fn local_seal(
+        &self,
+        request: Request<pb::LocalSealRequest>,
+    ) -> Result<Response<pb::LocalSealResponse>, Status> {
+        let sender = self.member(&request)?;
+        tracing::warn!(%sender, "the node is asked to seal itself");
+        let custody = self.inner.custody.clone();
+        tasks::blocking(move || custody.seal()).await.map_err(fatal)?.map_err(fatal)?;
+        Ok(self.answer(pb::LocalSealResponse {}))
+    }
+
+    async fn give_terms(
+        &self,
+        request: Request<pb::GiveTermsRequest>,
+    ) -> Result<Response<pb::GiveTermsResponse>, Status> {
+        match Box::pin(self.terms_for(request)).await {
+            Ok(given) => Ok(self.answer(given)),
+            Err(status) => {
+                tracing::warn!(why = status.message(), "a node is not given the barrier terms");
+                Err(status)
+            }
+        }
+    }
+}
+
+impl PeerService {
+    /// Gives the terms to a member that is sealed, see [`crate::peer::unseal`].
+    async fn terms_for(&self, request: Request<pb::GiveTermsRequest>) -> Result<pb::GiveTermsResponse, Status> {
+        let connection = request.extensions().get::<ConnectionInfo>().cloned();
+        let (Some(connection), request) = (connection, request.into_inner()) else {
+            return Err(Status::unauthenticated("no node certificate"));
+        };
+        let identity = connection.peer_identity.ok_or_else(|| Status::unauthenticated("no node certificate"))?;
+        let leaf = connection.leaf.ok_or_else(|| Status::unauthenticated("no node certificate"))?;
+        let asking = identity.node;
+        if identity.cluster != self.inner.cluster {
+            return Err(Status::permission_denied("a node of another cluster"));
+        }
+        if !self.inner.custody.gives_terms() {
+            return Err(Status::failed_precondition("peer unseal is off on this node"));
+        }
+        if self.inner.peers.is_mute() || self.inner.peers.standing.current().is_some() {
+            return Err(Status::permission_denied("this node does not belong to the cluster"));
+        }
+        let binding = unseal::binding(asking, self.inner.id);
+        let message = unseal::signed(self.inner.cluster, &binding, &request.public_key);
+        if !net::tls::verify_node_signature(&leaf, &message, &request.signature) {
+            return Err(Status::permission_denied("the key is not signed by the node's certificate"));
+        }
+        // The barrier shows removals that this node had not known of.
+        let deadline = Instant::now() + limits::FORWARD_TIMEOUT;
+        self.inner.read_barrier(deadline).await.map_err(|error| Status::unavailable(error.to_string()))?;
+        if self.inner.is_removed(asking) {
+            return Err(eviction::removed());
+        }
+        if !self.inner.members().contains_key(&asking) {
+            return Err(Status::permission_denied("not a member"));
+        }
+        let (custody, address) = (self.inner.custody.clone(), connection.peer_addr);
+        let recorded = tasks::blocking(move || custody.record_transfer(asking, address));
+        if !recorded.await.map_err(fatal)?.map_err(fatal)? {
+            return Err(Status::resource_exhausted("the node has been given the terms too often"));
+        }
+        let transfer = self.inner.barrier.seal_for(&request.public_key, &binding);
+        let transfer = transfer.map_err(|error| Status::invalid_argument(error.to_string()))?.into();
+        tracing::warn!(%asking, %address, "the node is given the barrier terms");
+        // The keyring is read after the terms were taken: one may have come since the barrier. A node that gets a term
+        // which this one lacks, because its command is being applied, asks again.
+        let keyring = self.inner.publisher.current().state.keyring().map(|keyring| wire::keyring_to(keyring));
+        Ok(pb::GiveTermsResponse { transfer, keyring })
+    }
+
+    /// Takes the terms that the chunks to come may be sealed under.
+    async fn take_keyring(&self, keyring: pb::Keyring) -> Result<(), Status> {
+        if !self.inner.barrier.lacks(&keyring.terms).map_err(receive_failed)? {
+            return Ok(());
+        }
+        let (custody, keyring) = (self.inner.custody.clone(), wire::keyring_from(keyring));
+        let kept = tasks::blocking(move || custody.keep(&keyring));
+        kept.await.map_err(fatal)?.map_err(receive_failed)
+    }
+
+    /// Takes the chunks of a snapshot, off the runtime's threads: each is opened and written.
+    async fn receive(&self, mut parts: Streaming<pb::SnapshotRequest>) -> Result<Snapshot, Status> {
+        let receiver = SnapshotReceiver::new(&self.inner.incoming, self.inner.barrier.clone());
+        let mut receiver = receiver.map_err(receive_failed)?.knowing(self.inner.level.known());
+        while let Some(part) = next_part(&mut parts).await? {
+            let chunk = match part {
+                pb::snapshot_request::Part::Chunk(chunk) => chunk,
+                pb::snapshot_request::Part::Keyring(keyring) => {
+                    self.take_keyring(keyring).await?;
+                    continue;
+                }
+                pb::snapshot_request::Part::Vote(_) => return Err(Malformed("with two votes in a snapshot").into()),
+            };
+            let pushed = tasks::blocking(move || receiver.push(&chunk).map(|()| receiver));
+            receiver = pushed.await.map_err(fatal)?.map_err(|error| {
+                if let SnapshotError::Level(unknown) = error {
+                    self.inner.level.refuse(unknown);
+                }
+                receive_failed(error)
+            })?;
+        }
+        let received = tasks::blocking(move || receiver.finish());
+        let received = received.await.map_err(fatal)?.map_err(receive_failed)?;
+        let meta = meta_of(&received.head).map_err(receive_failed)?;
+        Ok(Snapshot { meta, snapshot: Box::new(received.state) })
+    }
+}
+
+async fn next_part(parts: &mut Streaming<pb::SnapshotRequest>) -> Result<Option<pb::snapshot_request::Part>, Status> {
+    match parts.message().await? {
+        Some(request) => Ok(Some(request.part.ok_or(Malformed("with an empty snapshot part"))?)),
+        None => Ok(None),
+    }
+}
+
+/// A snapshot that cannot be taken. The sender tries again after a pause.
+fn receive_failed(error: impl std::error::Error + 'static) -> Status {
+    tracing::warn!(error = &error as &dyn std::error::Error, "snapshot refused");
+    Status::data_loss(format!("snapshot: {error}"))
+}

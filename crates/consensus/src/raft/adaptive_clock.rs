@@ -1,0 +1,202 @@
+//! The pace of Raft's clock, which follows the network.
+//!
+//! openraft takes its intervals once, at the start: heartbeats, the time for their answers, leases and elections. All
+//! of them have to be longer than a round trip, and they have to keep their proportions. So a slow network changes the
+//! clock instead of the intervals: at a pace of 4, one second of Raft's lasts four seconds.
+//!
+//! openraft asks its runtime for the time, and a runtime is a type. The clock is therefore one for the whole process,
+//! which has one replica; replicas that share a process in tests share the pace too.
+//!
+//! # Correctness
+//! Raft's safety rests on no clock, and no read is served by a lease (see [`crate::read::stale`]). The clock never goes back.
+
+use std::future::Future;
+use std::ops::{Add, AddAssign, Sub, SubAssign};
+use std::sync::{LazyLock, PoisonError, RwLock};
+use std::time::{Duration, Instant};
+
+use futures_util::future::BoxFuture;
+use openraft::{AsyncRuntime, OptionalSend, TokioRuntime};
+
+/// The slowest pace. It bounds the time to elect a new leader.
+pub(crate) const SLOWEST: u32 = 16;
+
+static CLOCK: LazyLock<RwLock<Clock>> = LazyLock::new(|| RwLock::new(Clock::new(Instant::now())));
+
+/// The factor by which Raft's clock is slower than the real one: 1 at first.
+pub(crate) fn current() -> u32 {
+    look(|clock| clock.pace)
+}
+
+/// The real time that a duration of Raft's takes at the current pace.
+pub(crate) fn stretch(duration: Duration) -> Duration {
+    duration.saturating_mul(current())
+}
+
+/// Changes the pace from now on.
+pub(crate) fn change(pace: u32) {
+    let mut clock = CLOCK.write().unwrap_or_else(PoisonError::into_inner);
+    // The clock is read under the lock, so that no reader gets a later moment by the old pace.
+    let now = Instant::now();
+    clock.change(now, pace);
+}
+
+fn look<T>(look: impl FnOnce(&Clock) -> T) -> T {
+    look(&CLOCK.read().unwrap_or_else(PoisonError::into_inner))
+}
+
+/// A clock that goes slower than the real one, by a factor that changes.
+#[derive(Debug)]
+struct Clock {
+    pace: u32,
+    /// Time of the last change of the pace.
+    changed: Instant,
+    /// The time that this clock showed at that change.
+    shown: Instant,
+}
+
+impl Clock {
+    fn new(now: Instant) -> Self {
+        Self { pace: 1, changed: now, shown: now }
+    }
+
+    fn at(&self, now: Instant) -> Instant {
+        self.shown + now.saturating_duration_since(self.changed) / self.pace
+    }
+
+    fn change(&mut self, now: Instant, pace: u32) {
+        *self = Self { pace: pace.clamp(1, SLOWEST), changed: now, shown: self.at(now) };
+    }
+}
+
+/// A moment of Raft's clock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Moment(Instant);
+
+impl openraft::Instant for Moment {
+    fn now() -> Self {
+        look(|clock| Self(clock.at(Instant::now())))
+    }
+}
+
+impl Add<Duration> for Moment {
+    type Output = Self;
+
+    fn add(self, duration: Duration) -> Self {
+        Self(self.0 + duration)
+    }
+}
+
+impl AddAssign<Duration> for Moment {
+    fn add_assign(&mut self, duration: Duration) {
+        self.0 += duration;
+    }
+}
+
+impl Sub<Duration> for Moment {
+    type Output = Self;
+
+    fn sub(self, duration: Duration) -> Self {
+        Self(self.0 - duration)
+    }
+}
+
+impl SubAssign<Duration> for Moment {
+    fn sub_assign(&mut self, duration: Duration) {
+        self.0 -= duration;
+    }
+}
+
+impl Sub for Moment {
+    type Output = Duration;
+
+    fn sub(self, earlier: Self) -> Duration {
+        self.0.saturating_duration_since(earlier.0)
+    }
+}
+
+/// Tokio, with Raft's clock.
+#[derive(Debug)]
+pub(crate) struct Paced(TokioRuntime);
+
+impl AsyncRuntime for Paced {
+    type JoinError = <TokioRuntime as AsyncRuntime>::JoinError;
+    type JoinHandle<T: OptionalSend + 'static> = <TokioRuntime as AsyncRuntime>::JoinHandle<T>;
+    type Sleep = <TokioRuntime as AsyncRuntime>::Sleep;
+    type Instant = Moment;
+    type TimeoutError = <TokioRuntime as AsyncRuntime>::TimeoutError;
+    type Timeout<R, T: Future<Output = R> + OptionalSend> = <TokioRuntime as AsyncRuntime>::Timeout<R, T>;
+    type ThreadLocalRng = <TokioRuntime as AsyncRuntime>::ThreadLocalRng;
+    type Mpsc = <TokioRuntime as AsyncRuntime>::Mpsc;
+    type Watch = <TokioRuntime as AsyncRuntime>::Watch;
+    type Oneshot = <TokioRuntime as AsyncRuntime>::Oneshot;
+    type Mutex<T: OptionalSend + 'static> = <TokioRuntime as AsyncRuntime>::Mutex<T>;
+
+    fn spawn<T>(future: T) -> Self::JoinHandle<T::Output>
+    where
+        T: Future + OptionalSend + 'static,
+        T::Output: OptionalSend + 'static,
+    {
+        // In a box, as in the crate `tasks`.
+        let future: BoxFuture<'static, T::Output> = Box::pin(future);
+        TokioRuntime::spawn(future)
+    }
+
+    fn sleep(duration: Duration) -> Self::Sleep {
+        TokioRuntime::sleep(stretch(duration))
+    }
+
+    fn sleep_until(deadline: Moment) -> Self::Sleep {
+        Self::sleep(deadline - <Moment as openraft::Instant>::now())
+    }
+
+    fn timeout<R, F: Future<Output = R> + OptionalSend>(duration: Duration, future: F) -> Self::Timeout<R, F> {
+        TokioRuntime::timeout(stretch(duration), future)
+    }
+
+    fn timeout_at<R, F: Future<Output = R> + OptionalSend>(deadline: Moment, future: F) -> Self::Timeout<R, F> {
+        Self::timeout(deadline - <Moment as openraft::Instant>::now(), future)
+    }
+
+    fn is_panic(join_error: &Self::JoinError) -> bool {
+        TokioRuntime::is_panic(join_error)
+    }
+
+    fn thread_rng() -> Self::ThreadLocalRng {
+        TokioRuntime::thread_rng()
+    }
+
+    fn new(threads: usize) -> Self {
+        Self(TokioRuntime::new(threads))
+    }
+
+    fn block_on<F, T>(&mut self, future: F) -> T
+    where
+        F: Future<Output = T>,
+    {
+        self.0.block_on(future)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_clock_goes_on_from_where_it_was_at_another_pace() {
+        let start = Instant::now();
+        let at = |ms| start + Duration::from_millis(ms);
+        let mut clock = Clock::new(start);
+        assert_eq!(clock.at(at(100)), at(100));
+        clock.change(at(100), 4);
+        assert_eq!((clock.at(at(100)), clock.at(at(500))), (at(100), at(200)));
+        clock.change(at(500), 2);
+        assert_eq!((clock.at(at(500)), clock.at(at(700))), (at(200), at(300)));
+        clock.change(at(700), 0);
+        assert_eq!((clock.pace, clock.at(at(800))), (1, at(400)));
+        clock.change(at(800), SLOWEST + 1);
+        assert_eq!(clock.pace, SLOWEST);
+        // A moment from before the change, read by another thread.
+        assert_eq!(clock.at(at(0)), at(400));
+    }
+}

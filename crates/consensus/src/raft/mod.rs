@@ -1,0 +1,9 @@
+//! The adapters that openraft needs: its type configuration, log storage, state machine, checkpoints and clock, and the
+//! conversions between its types and protobuf messages.
+
+pub(crate) mod adaptive_clock;
+pub(crate) mod checkpoint;
+pub(crate) mod log_store;
+pub(crate) mod state_machine;
+pub(crate) mod type_config;
+pub(crate) mod wire;

@@ -1,0 +1,341 @@
+//! openraft's state machine: opens log payloads, applies them, publishes the result.
+//!
+//! The state is replaced as a whole after each batch of entries; readers hold the clone that they took.
+
+use std::io;
+use std::panic::{self, AssertUnwindSafe};
+use std::sync::Arc;
+
+use arc_swap::ArcSwap;
+use futures_util::{Stream, StreamExt};
+use openraft::OptionalSend;
+use openraft::entry::EntryPayload;
+use openraft::storage::{EntryResponder, RaftStateMachine};
+use state::{Level, State};
+use storage::{Head, LogCodec, StateStore};
+use tokio::sync::watch;
+use types::NodeId;
+
+use crate::config::Custody;
+use crate::data_dir::level::DataLevel;
+use crate::maintenance::state_digests::Digests;
+use crate::raft::checkpoint::{Builder, Checkpoints};
+use crate::raft::type_config::{
+    Applied, Config, LogId, Node, SealedCommand, Snapshot, SnapshotMeta, SnapshotState, StoredMembership,
+};
+
+/// Entries that are applied before their result is published and their proposers are answered.
+const APPLY_BATCH: usize = 256;
+
+type Payload = EntryPayload<SealedCommand, NodeId, Node>;
+
+/// A state with the log index that it shows.
+///
+/// A state keeps all its records in memory, also those that were replaced or deleted since. The last checkpoint does so
+/// for some minutes in any case. A task that may wait longer takes the records that it needs, and drops the state. Only
+/// the maker of a full backup keeps its state for long, to make the increments (`backup.rs`).
+#[derive(Clone, Debug)]
+pub struct Published {
+    /// The state; a clone is O(1).
+    pub state: State,
+    /// The index of the last log entry that is in it.
+    pub applied_index: u64,
+    /// No entry after this one, up to [`Self::applied_index`], has changed identity, policy or keys. The last that did
+    /// is here or before: a state that was loaded or received does not know, and takes its own index.
+    pub access_index: u64,
+}
+
+impl Published {
+    /// A state of which nothing is known but its index.
+    pub const fn new(state: State, applied_index: u64) -> Self {
+        Self { state, applied_index, access_index: applied_index }
+    }
+
+    /// The published state that comes after this one.
+    pub fn followed_by(&self, state: State, applied_index: u64) -> Self {
+        let access_index = if state.grants_the_same_as(&self.state) { self.access_index } else { applied_index };
+        Self { state, applied_index, access_index }
+    }
+}
+
+/// The place where the state machine publishes its state for the rest of the node.
+#[derive(Clone)]
+pub(crate) struct Publisher {
+    current: Arc<ArcSwap<Published>>,
+    applied: watch::Sender<u64>,
+    /// [`Published::access_index`]. Its watchers wake only when identity, policy or keys have changed.
+    access: watch::Sender<u64>,
+    pub(crate) digests: Arc<Digests>,
+    /// Tests hold a state back, so that it falls behind the log.
+    #[cfg(test)]
+    pub(crate) held: watch::Sender<bool>,
+}
+
+impl Publisher {
+    fn new(state: State, applied_index: u64) -> Self {
+        let current = Arc::new(ArcSwap::from_pointee(Published::new(state, applied_index)));
+        Self {
+            current,
+            applied: watch::Sender::new(applied_index),
+            access: watch::Sender::new(applied_index),
+            digests: Arc::default(),
+            #[cfg(test)]
+            held: watch::Sender::new(false),
+        }
+    }
+
+    pub(crate) fn current(&self) -> Arc<Published> {
+        self.current.load_full()
+    }
+
+    /// Waits until `index` is applied; `None` when the state machine has ended.
+    pub(crate) async fn applied_at_least(&self, index: u64) -> Option<Arc<Published>> {
+        let mut applied = self.applied.subscribe();
+        applied.wait_for(|applied| *applied >= index).await.ok()?;
+        Some(self.current())
+    }
+
+    pub(crate) fn access_changes(&self) -> AccessChanges {
+        AccessChanges { current: self.current.clone(), access: self.access.subscribe(), seen: 0 }
+    }
+
+    #[cfg(test)]
+    async fn released(&self) {
+        let mut held = self.held.subscribe();
+        held.wait_for(|held| !held).await.unwrap();
+    }
+
+    fn publish(&self, state: State, applied_index: u64) {
+        // The last published state is still held, so the comparison is valid.
+        let next = self.current().followed_by(state, applied_index);
+        let access_index = next.access_index;
+        self.current.store(Arc::new(next));
+        self.applied.send_replace(applied_index);
+        self.access.send_if_modified(|known| std::mem::replace(known, access_index) != access_index);
+    }
+}
+
+/// The changes of identity, policy and keys, as they are applied on this node. It keeps nothing of the replica running.
+pub struct AccessChanges {
+    current: Arc<ArcSwap<Published>>,
+    access: watch::Receiver<u64>,
+    seen: u64,
+}
+
+impl std::fmt::Debug for AccessChanges {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "AccessChanges(after {})", self.seen)
+    }
+}
+
+impl AccessChanges {
+    /// Waits for a change after the last one that was told, and answers the state that holds it; `None` when the state
+    /// machine has ended.
+    pub async fn next(&mut self) -> Option<Arc<Published>> {
+        loop {
+            self.access.borrow_and_update();
+            let current = self.current.load_full();
+            if current.access_index > self.seen {
+                self.seen = current.access_index;
+                return Some(current);
+            }
+            // The wait may last for months, and would keep every secret of this state in memory.
+            drop(current);
+            self.access.changed().await.ok()?;
+        }
+    }
+
+    /// The state as this node has it now.
+    pub fn current(&self) -> Arc<Published> {
+        self.current.load_full()
+    }
+}
+
+/// The state machine.
+pub(crate) struct StateMachine {
+    codec: LogCodec,
+    state: State,
+    applied: Option<LogId>,
+    membership: StoredMembership,
+    publisher: Publisher,
+    checkpoints: Checkpoints,
+    custody: Arc<dyn Custody>,
+    level: Arc<DataLevel>,
+}
+
+impl StateMachine {
+    /// Starts from what the store had as its last checkpoint.
+    pub(crate) fn new(
+        codec: LogCodec,
+        store: Arc<dyn StateStore>,
+        loaded: Option<(Head, State)>,
+        custody: Arc<dyn Custody>,
+        level: Arc<DataLevel>,
+    ) -> io::Result<(Self, Publisher, Checkpoints)> {
+        let checkpoints = Checkpoints::new(store, loaded, custody.clone())?;
+        let (state, meta) = match checkpoints.last() {
+            Some(last) => (last.state.clone(), last.meta.clone()),
+            None => (State::default(), SnapshotMeta::default()),
+        };
+        level.note(state.level())?;
+        keep(&*custody, &state)?;
+        let publisher = Publisher::new(state.clone(), index_of(meta.last_log_id));
+        let machine = Self {
+            codec,
+            state,
+            applied: meta.last_log_id,
+            membership: meta.last_membership,
+            publisher: publisher.clone(),
+            checkpoints: checkpoints.clone(),
+            custody,
+            level,
+        };
+        Ok((machine, publisher, checkpoints))
+    }
+
+    async fn apply_entry(&mut self, id: LogId, payload: &Payload) -> io::Result<Option<Applied>> {
+        let answer = match payload {
+            EntryPayload::Blank => None,
+            EntryPayload::Normal(command) => Some(self.apply_command(id.index, command).await?),
+            EntryPayload::Membership(membership) => {
+                self.membership = StoredMembership::new(Some(id), membership.clone());
+                self.state.keep_boots_of(|node| membership.get_node(&node).is_some());
+                self.state.keep_certificates_of(|node| membership.get_node(&node).is_some());
+                None
+            }
+        };
+        self.applied = Some(id);
+        Ok(answer)
+    }
+
+    async fn apply_command(&mut self, index: u64, command: &SealedCommand) -> io::Result<Applied> {
+        let envelope = self.codec.open_command(&command.0).map_err(io::Error::other)?;
+        let (proposal, revision, level) = (envelope.proposal.id, revision_of(&self.state), self.state.level());
+        let before = self.state.time();
+        // A broken invariant stops the node. Without this it would end a task of openraft's, unnoticed until the next
+        // entry; what the state looks like afterwards is never published.
+        let applied = panic::catch_unwind(AssertUnwindSafe(|| self.state.apply(index, envelope)));
+        let outcome = applied.map_err(|_| io::Error::other(format!("applying entry {index} panicked")))?;
+        if revision_of(&self.state) != revision {
+            // The keyring is kept before the entry counts as applied, and before the next entry, which may be sealed
+            // under a new term.
+            self.keep(&self.state).await?;
+        }
+        if self.state.level() != level {
+            // The same holds for the level: a program that does not know it must see that before it reads an entry.
+            self.note_level(self.state.level()).await?;
+        }
+        self.publisher.digests.applied(index, before, &self.state);
+        Ok(Applied { proposal, outcome })
+    }
+
+    /// Writes the level of a state down, off the runtime's threads: it is synced.
+    async fn note_level(&self, level: Level) -> io::Result<()> {
+        let known = self.level.clone();
+        tasks::blocking(move || known.note(level)).await.map_err(io::Error::other)?
+    }
+
+    /// Keeps the keyring of a state, off the runtime's threads: it is synced.
+    async fn keep(&self, state: &State) -> io::Result<()> {
+        let Some(keyring) = state.keyring().cloned() else { return Ok(()) };
+        let custody = self.custody.clone();
+        tasks::blocking(move || custody.keep(&keyring)).await.map_err(io::Error::other)?
+    }
+
+    /// The state with the place in the log that it is of.
+    pub(crate) fn whole(&self) -> (SnapshotMeta, State) {
+        let meta = SnapshotMeta { last_log_id: self.applied, last_membership: self.membership.clone() };
+        (meta, self.state.clone())
+    }
+
+    fn publish(&self) {
+        self.publisher.publish(self.state.clone(), index_of(self.applied));
+    }
+}
+
+fn revision_of(state: &State) -> Option<u64> {
+    state.keyring().map(|keyring| keyring.revision)
+}
+
+fn keep(custody: &dyn Custody, state: &State) -> io::Result<()> {
+    state.keyring().map_or(Ok(()), |keyring| custody.keep(keyring))
+}
+
+fn index_of(id: Option<LogId>) -> u64 {
+    id.map_or(0, |id| id.index)
+}
+
+impl RaftStateMachine<Config> for StateMachine {
+    type SnapshotData = SnapshotState;
+    type SnapshotBuilder = Builder;
+
+    async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), io::Error> {
+        Ok((self.applied, self.membership.clone()))
+    }
+
+    async fn apply<Strm>(&mut self, entries: Strm) -> Result<(), io::Error>
+    where
+        Strm: Stream<Item = Result<EntryResponder<Config>, io::Error>> + Unpin + OptionalSend,
+    {
+        let mut batches = entries.ready_chunks(APPLY_BATCH);
+        while let Some(batch) = batches.next().await {
+            #[cfg(test)]
+            self.publisher.released().await;
+            let mut answers = Vec::with_capacity(batch.len());
+            for item in batch {
+                let (entry, responder) = item?;
+                let answer = self.apply_entry(entry.log_id, &entry.payload).await?;
+                answers.extend(responder.map(|responder| (responder, answer)));
+            }
+            // A proposer that has its answer may read at once: publish first.
+            self.publish();
+            for (responder, answer) in answers {
+                responder.send(answer);
+            }
+        }
+        Ok(())
+    }
+
+    async fn get_snapshot_builder(&mut self) -> Builder {
+        let (meta, state) = self.whole();
+        Builder::new(self.checkpoints.clone(), meta, state)
+    }
+
+    async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: SnapshotState) -> Result<(), io::Error> {
+        self.note_level(snapshot.level()).await?;
+        self.keep(&snapshot).await?;
+        self.checkpoints.write(meta.clone(), State::clone(&snapshot)).await?;
+        self.state = *snapshot;
+        self.applied = meta.last_log_id;
+        self.membership = meta.last_membership.clone();
+        self.publish();
+        Ok(())
+    }
+
+    async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, io::Error> {
+        let last = self.checkpoints.last();
+        Ok(last.map(|last| Snapshot { meta: last.meta.clone(), snapshot: last.state.clone().into() }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::pin;
+
+    use futures_util::FutureExt;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn the_wait_for_a_change_of_access_keeps_no_old_state() {
+        let publisher = Publisher::new(State::default(), 1);
+        let mut changes = publisher.access_changes();
+        let first = Arc::downgrade(&changes.next().await.unwrap());
+        let mut next = pin!(changes.next());
+        assert!(next.as_mut().now_or_never().is_none());
+
+        publisher.publish(publisher.current().state.clone(), 2);
+        assert!(next.now_or_never().is_none(), "access has not changed");
+        assert!(first.upgrade().is_none());
+    }
+}

@@ -1,0 +1,156 @@
+//! The callers that the peer port takes.
+
+use std::sync::Arc;
+
+use net::exchange::CallingExchange;
+use net::pki::Issued;
+use net::tls::PeerDialer;
+use proto::raft::v1 as pb;
+use proto::raft::v1::change_membership_request::Change;
+use proto::raft::v1::raft_client::RaftClient;
+use storage::codec::encode_proposal;
+use storage::{Barrier, SealedKind};
+use tonic::transport::Channel;
+use tonic::{Code, Status};
+use types::{ClusterId, NodeId};
+
+use super::harness::{CLUSTER, Cluster, create, member, wait};
+use crate::data_dir::rollback_detection::KNOWN_METADATA;
+use crate::peer::handshake::Refused;
+use crate::{HolderOfTerms, WithoutTerms};
+
+/// A client with the certificate of node `id` and the cluster's barrier to node `to`.
+pub(super) fn client(cluster: &Cluster, id: u64, to: u64) -> RaftClient<Channel> {
+    client_with(cluster, id, to, HolderOfTerms::new(cluster.barrier.clone(), NodeId(id), NodeId(to)))
+}
+
+/// A client with the certificate of node `id`, and with its proof to node `to`.
+fn client_with(cluster: &Cluster, id: u64, to: u64, exchange: impl CallingExchange + 'static) -> RaftClient<Channel> {
+    let Issued { certificate, key } = cluster.issue(CLUSTER, id);
+    let dialer = PeerDialer::new(cluster.authority.to_pem().0, &certificate, &key, CLUSTER).unwrap();
+    let tls = dialer.config_for(NodeId(to)).unwrap();
+    RaftClient::new(net::connect::peer_channel(&cluster.address_of(to), tls, Arc::new(exchange)).unwrap())
+}
+
+fn ballot(node: u64) -> Option<pb::Ballot> {
+    Some(pb::Ballot { term: 1_000, node, committed: false })
+}
+
+pub(super) fn code<T>(result: Result<T, Status>) -> Option<Code> {
+    result.err().map(|status| status.code())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_vote_with_the_certificate_of_another_node_is_refused() {
+    let cluster = Cluster::start().await;
+    let term = cluster.node(3).status().term;
+    let mut as_two = client(&cluster, 2, 3);
+    let refused = Some(Code::PermissionDenied);
+
+    let vote = |node| pb::VoteRequest { vote: ballot(node), ..Default::default() };
+    assert_eq!(code(as_two.vote(vote(1)).await), refused);
+    assert_eq!(code(as_two.pre_vote(vote(1)).await), refused);
+    let append = |node| pb::AppendRequest { vote: ballot(node), ..Default::default() };
+    assert_eq!(code(as_two.heartbeat(append(1)).await), refused);
+    let transfer = pb::TransferLeaderRequest { from: ballot(1), to: 3, last: None };
+    assert_eq!(code(as_two.transfer_leader(transfer).await), refused);
+    let part = pb::SnapshotRequest { part: ballot(1).map(pb::snapshot_request::Part::Vote) };
+    assert_eq!(code(as_two.snapshot(futures_util::stream::iter([part])).await), refused);
+    let mut answers = as_two.append(futures_util::stream::iter([append(1)])).await.unwrap().into_inner();
+    assert_eq!(answers.message().await.unwrap(), None, "the stream must end without an answer");
+
+    assert_eq!(cluster.node(3).status().term, term, "a refused message changed the term");
+    assert_eq!(code(as_two.pre_vote(vote(2)).await), None);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_that_is_not_a_member_may_not_command() {
+    let cluster = Cluster::start().await;
+    let (leader, _) = cluster.leader_and_followers().await;
+    let mut stranger = client(&cluster, 9, leader);
+    let refused = Some(Code::PermissionDenied);
+    assert_eq!(code(stranger.propose(pb::ProposeRequest::default()).await), refused);
+    assert_eq!(code(stranger.read_index(pb::ReadIndexRequest::default()).await), refused);
+    assert_eq!(code(stranger.local_status(pb::LocalStatusRequest {}).await), refused);
+    assert_eq!(code(stranger.local_checkpoint(pb::LocalCheckpointRequest::default()).await), refused);
+    assert_eq!(code(stranger.local_digest(pb::LocalDigestRequest {}).await), refused);
+    let request = pb::ChangeMembershipRequest {
+        change: Some(Change::Add(pb::Member { id: 9, peer_address: member(9).peer_address, ..Default::default() })),
+    };
+    assert_eq!(code(stranger.change_membership(request).await), refused);
+    let request = pb::ChangeMembershipRequest { change: Some(Change::Remove(1)) };
+    assert_eq!(code(stranger.change_membership(request).await), refused);
+    assert_eq!(code(stranger.hand_over(pb::HandOverRequest::default()).await), refused);
+    wait(&cluster.node(leader), "still three", |m| m.membership_config.nodes().count() == 3).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_of_another_cluster_is_not_heard() {
+    let cluster = Cluster::start().await;
+    let other = ClusterId([8; 16]);
+    let Issued { certificate, key } = cluster.issue(other, 2);
+    let dialer = PeerDialer::new(cluster.authority.to_pem().0, &certificate, &key, other).unwrap();
+    let tls = dialer.config_for(NodeId(1)).unwrap();
+    let exchange = Arc::new(HolderOfTerms::new(cluster.barrier.clone(), NodeId(2), NodeId(1)));
+    let mut client = RaftClient::new(net::connect::peer_channel(&cluster.address_of(1), tls, exchange).unwrap());
+    assert!(client.local_status(pb::LocalStatusRequest {}).await.is_err());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_proof_is_good_for_its_term_its_cluster_and_both_of_its_nodes() {
+    let cluster = Cluster::start().await;
+    let status = async |exchange: HolderOfTerms| {
+        let answer = client_with(&cluster, 2, 3, exchange).local_status(pb::LocalStatusRequest {}).await;
+        answer.map(drop).map_err(|refused| Refused::of(&refused))
+    };
+    let barrier = || cluster.barrier.clone();
+    assert_eq!(status(HolderOfTerms::new(barrier(), NodeId(2), NodeId(3))).await, Ok(()));
+    let refused = Err(Some(Refused::Caller));
+    assert_eq!(status(HolderOfTerms::new(barrier(), NodeId(1), NodeId(3))).await, refused, "another caller");
+    assert_eq!(status(HolderOfTerms::new(barrier(), NodeId(2), NodeId(1))).await, refused, "another server");
+    for other in [CLUSTER, ClusterId([8; 16])] {
+        let other = Arc::new(Barrier::ephemeral(other));
+        assert_eq!(status(HolderOfTerms::new(other, NodeId(2), NodeId(3))).await, refused, "another barrier");
+    }
+}
+
+/// A caller without a term, with the certificate of a member.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_certificate_alone_neither_proposes_nor_ends_a_data_directory() {
+    let cluster = Cluster::start().await;
+    let (leader, followers) = cluster.leader_and_followers().await;
+    let node = cluster.node(leader);
+    let mut thief = client_with(&cluster, followers[0], leader, WithoutTerms);
+    let refused = Some(Code::Unauthenticated);
+    // Principal and command in the clear, as a leader must not take them.
+    let proposal = encode_proposal(&create("stolen"));
+    let proposals = vec![proposal.into()];
+    assert_eq!(code(thief.propose(pb::ProposeRequest { proposals }).await), refused);
+    let mut request = tonic::Request::new(pb::LocalStatusRequest {});
+    let known = format!("{} 9 {:016x} reverted", node.inner.data, 1);
+    request.metadata_mut().insert(KNOWN_METADATA, known.parse().unwrap());
+    assert_eq!(code(thief.local_status(request).await), refused);
+    assert!(!cluster.sees(leader, "stolen").await);
+    assert!(!node.inner.peers.is_mute());
+    assert_eq!(node.expelled(), None);
+}
+
+/// The caller holds a term. It sends a proposal that another node has sealed, or one that is not sealed at all.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_proposal_counts_only_as_its_follower_has_sealed_it() {
+    let cluster = Cluster::start().await;
+    let (leader, followers) = cluster.leader_and_followers().await;
+    let encoded = encode_proposal(&create("forwarded"));
+    let of = |node: u64| cluster.barrier.seal(SealedKind::ForwardedProposal, &node.to_le_bytes(), &encoded);
+    let mut follower = client(&cluster, followers[0], leader);
+    let mut propose = async |proposal: Vec<u8>| {
+        let request = pb::ProposeRequest { proposals: vec![proposal.into()] };
+        let results = follower.propose(request).await.unwrap().into_inner().results;
+        matches!(results[0].result, Some(pb::propose_result::Result::Applied(_)))
+    };
+    assert!(!propose(encoded.clone()).await, "in the clear");
+    assert!(!propose(of(followers[1])).await, "sealed by another node");
+    assert!(!cluster.sees(leader, "forwarded").await);
+    assert!(propose(of(followers[0])).await);
+    assert!(cluster.sees(leader, "forwarded").await);
+}

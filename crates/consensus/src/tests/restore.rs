@@ -1,0 +1,120 @@
+//! A cluster that is founded from the state of another one, and the nodes of that one.
+
+use std::path::Path;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use openraft::async_runtime::watch::WatchReceiver;
+use state::{Found, Level, Lineage, State};
+use storage::{Head, log, scratch};
+use types::{NodeId, Timestamp};
+
+use super::harness::{Cluster, FAST, config, create, has, member, soon, wait};
+use crate::membership::codec;
+use crate::{DataDirError, Expelled, Remains, Replica, ReplicaConfig, StartError, Tuning, found_node};
+
+const FIRST: u64 = 101;
+
+fn now() -> Timestamp {
+    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
+    Timestamp::from_millis(since.as_millis().try_into().unwrap())
+}
+
+/// The nodes of the cluster, as a backup would tell of them.
+fn remains(replica: &Replica) -> Remains {
+    let server = replica.inner.server.borrow_watched();
+    let last = log::LogId { term: server.vote.leader_id.term, leader: NodeId(1), index: 9 };
+    let membership = codec::encode(server.membership_config.membership());
+    Remains::of(&Head { last, membership_log_id: None, membership }).unwrap()
+}
+
+fn found(cluster: &Cluster, state: State, remains: &Remains, dir: &Path) {
+    let found = Found {
+        lineage: Lineage([1; 16]),
+        at: now(),
+        from_index: 0,
+        last_epoch: 0,
+        last_index: 0,
+        level: Level::FIRST,
+        former: remains.former(),
+        keyring: None,
+    };
+    let state = state.found(found).unwrap();
+    let node = found_node(dir, &cluster.barrier, &state, member(FIRST), remains).unwrap();
+    assert_eq!(node, NodeId(FIRST));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cluster_that_is_founded_anew_ends_the_nodes_of_the_life_before() {
+    let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;
+    cluster.write(1, "kept").await;
+    let (state, remains) =
+        (cluster.node(1).read_barrier(soon()).await.unwrap().state.clone(), remains(&cluster.node(1)));
+    let dir = scratch::directory();
+    found(&cluster, state, &remains, dir.path());
+
+    let dial = (1..=3).map(|id| (NodeId(id), cluster.address_of(id))).collect();
+    let own = config(FIRST, dir.path().to_owned(), cluster.barrier.clone(), &cluster.authority);
+    let config = ReplicaConfig { dial, timing: FAST, ..own };
+    let first = Box::pin(Replica::start(config, Tuning::default())).await.unwrap();
+    wait(&first, "a leader", |m| m.current_leader == Some(NodeId(FIRST))).await;
+    let decided_at = first.local_state().applied_index;
+    let written = first.propose(crate::Proposal { decided_at, ..create("after") }, soon()).await.unwrap();
+    assert!(written.outcome.is_ok(), "{:?}", written.outcome);
+    let restored = first.read_barrier(soon()).await.unwrap();
+    assert!(has(&restored.state, "kept") && has(&restored.state, "after"));
+    assert!(restored.applied_index > 1 << 40);
+
+    // The old nodes have served for longer than the new life is old: somebody has made a mistake.
+    first.inner.tell_former_members().await;
+    assert!(first.rival().is_some_and(|at| at.ends_with(".invalid:2")), "{:?}", first.rival());
+    cluster.node(1).read_barrier(soon()).await.unwrap();
+
+    // They know of nothing that came after the founding, so their life has ended before.
+    for id in 1..=3 {
+        Box::pin(cluster.stop_node(id)).await;
+    }
+    for id in 1..=3 {
+        Box::pin(cluster.start_node(id)).await;
+        while cluster.node(id).expelled().is_none() {
+            first.inner.tell_former_members().await;
+        }
+        assert!(matches!(cluster.node(id).expelled(), Some(Expelled::Superseded(life)) if life.epoch == 2));
+        let why = tokio::time::timeout_at(soon().into(), cluster.node(id).condemned()).await.unwrap();
+        assert!(matches!(why, DataDirError::Superseded { .. }), "{why}");
+        Box::pin(cluster.stop_node(id)).await;
+        let again = cluster.try_start(id).await;
+        assert!(matches!(again, Err(StartError::DataDir(DataDirError::Superseded { .. }))), "{again:?}");
+    }
+    first.inner.tell_former_members().await;
+    assert_eq!((first.rival(), first.members().len()), (None, 1));
+    first.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cluster_that_lives_on_survives_a_restored_copy_also_after_restarts() {
+    let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;
+    cluster.write(1, "kept").await;
+    let (state, remains) =
+        (cluster.node(1).read_barrier(soon()).await.unwrap().state.clone(), remains(&cluster.node(1)));
+    let dir = scratch::directory();
+    found(&cluster, state, &remains, dir.path());
+    cluster.write(1, "goes-on").await;
+    for id in 1..=3 {
+        cluster.node(id).read_barrier(soon()).await.unwrap();
+        cluster.node(id).checkpoint().await.unwrap();
+        Box::pin(cluster.stop_node(id)).await;
+        Box::pin(cluster.start_node(id)).await;
+    }
+
+    let dial = (1..=3).map(|id| (NodeId(id), cluster.address_of(id))).collect();
+    let own = config(FIRST, dir.path().to_owned(), cluster.barrier.clone(), &cluster.authority);
+    let config = ReplicaConfig { dial, timing: FAST, ..own };
+    let copy = Box::pin(Replica::start(config, Tuning::default())).await.unwrap();
+    wait(&copy, "a leader", |m| m.current_leader == Some(NodeId(FIRST))).await;
+    cluster.node(1).read_barrier(soon()).await.unwrap();
+    copy.inner.tell_former_members().await;
+    assert!(copy.rival().is_some());
+    cluster.write(1, "still").await;
+    assert!((1..=3).all(|id| cluster.node(id).expelled().is_none()));
+    copy.stop().await;
+}

@@ -1,0 +1,262 @@
+//! Proposals: they go to the leader and come back with an honest answer.
+//!
+//! A proposal may be made on any node; one hop brings it to the leader. It is sealed by the barrier under the
+//! follower's id on its way, because the leader believes the principal that it names: only a node that holds a term may
+//! name one.
+//!
+//! Each attempt carries the same id, so a later attempt cannot apply the command twice. It gets the remembered outcome
+//! if an earlier attempt was applied; if it is applied itself, the earlier one gets that outcome when its turn comes. A
+//! proposal whose fate is still not known at the deadline is answered as [`ProposeError::Unknown`].
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use futures_util::future::join_all;
+use openraft::errors::{ClientWriteError, RaftError};
+use proto::raft::v1 as pb;
+use proto::raft::v1::propose_result::Result as Answer;
+use state::{Command, Envelope, Outcome, Proposal, Refusal};
+use storage::codec;
+use storage::{OpenError, SealedKind};
+use types::{NodeId, Principal, ProposalId, Timestamp, limits};
+
+use crate::raft::type_config::SealedCommand;
+use crate::raft::wire;
+use crate::replica::Inner;
+
+/// A proposal that was committed and applied.
+#[derive(Clone, Debug)]
+pub struct Receipt {
+    /// The log index.
+    pub index: u64,
+    /// The result, which may be a refusal.
+    pub outcome: Outcome,
+}
+
+/// A proposal without a result.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ProposeError {
+    /// The proposal was not appended anywhere: no leader before the deadline, or too much under way.
+    #[error("the proposal was not made: no leader, or too many proposals under way")]
+    Unavailable,
+    /// The proposal may have been appended, and may yet be applied.
+    #[error("the fate of the proposal is not known")]
+    Unknown,
+}
+
+/// The result of one attempt.
+pub(crate) enum Attempt {
+    Applied(Receipt),
+    /// The node that was asked does not lead, or was not reached. Nothing was appended.
+    NotLeader,
+    /// The leader has too much under way, or the proposal is too large. Nothing was appended.
+    Busy,
+    /// Perhaps appended.
+    Unknown,
+}
+
+/// The proposals that this node has appended and not answered yet, of its own and of followers.
+#[derive(Default)]
+pub(crate) struct InFlight(AtomicUsize);
+
+struct Counted<'a>(&'a InFlight);
+
+impl InFlight {
+    /// Counts one more, if it is within the bound.
+    fn enter(&self) -> Option<Counted<'_>> {
+        let counted = Counted(self);
+        let before = self.0.fetch_add(1, Ordering::Relaxed);
+        (before < limits::PROPOSALS_IN_FLIGHT).then_some(counted)
+    }
+}
+
+impl Drop for Counted<'_> {
+    fn drop(&mut self) {
+        self.0.0.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+/// A proposal with the forms that its attempts need.
+struct Pending {
+    envelope: Envelope,
+    /// Encoded for the leader when it is forwarded first.
+    encoded: Option<Vec<u8>>,
+}
+
+impl Pending {
+    fn encoded(&mut self) -> &[u8] {
+        self.encoded.get_or_insert_with(|| codec::encode_proposal(&self.envelope.proposal))
+    }
+}
+
+impl Inner {
+    /// Proposes a command of the cluster's own, which was decided on the state of that log index, for so long.
+    pub(crate) async fn propose_own(
+        &self,
+        command: Command,
+        decided_at: u64,
+        timeout: Duration,
+    ) -> Result<Receipt, ProposeError> {
+        let mut drawn = [0; 10];
+        getrandom::fill(&mut drawn).map_err(|_| ProposeError::Unavailable)?;
+        let id = ProposalId::new(decided_at, drawn);
+        let proposal = Proposal { id, principal: Principal::System, decided_at, command };
+        self.propose(proposal, Instant::now() + timeout).await
+    }
+
+    /// Proposes until there is an answer or the deadline has passed.
+    pub(crate) async fn propose(&self, proposal: Proposal, deadline: Instant) -> Result<Receipt, ProposeError> {
+        let mut pending = Pending { envelope: Envelope { proposal, stamped: Timestamp::ZERO }, encoded: None };
+        let mut perhaps_appended = false;
+        loop {
+            let command = &pending.envelope.proposal.command;
+            if !self.allows(command)
+                && let Some(refused) = Box::pin(self.refusal_by_level(command, deadline)).await
+            {
+                return if perhaps_appended { Err(ProposeError::Unknown) } else { Ok(refused) };
+            }
+            match tokio::time::timeout_at(deadline.into(), self.attempt(&mut pending)).await {
+                Ok(Attempt::Applied(receipt)) => {
+                    // The result of the earlier attempt is forgotten, so its fate is not known any more.
+                    let forgotten = matches!(receipt.outcome, Err(Refusal::Forgotten));
+                    return if forgotten && perhaps_appended { Err(ProposeError::Unknown) } else { Ok(receipt) };
+                }
+                Ok(Attempt::Unknown) => perhaps_appended = true,
+                Ok(Attempt::NotLeader) => {}
+                Ok(Attempt::Busy) => return Err(fate(perhaps_appended)),
+                // The attempt was cut off in the middle.
+                Err(_) => return Err(ProposeError::Unknown),
+            }
+            if Instant::now() + limits::LEADER_RETRY_PAUSE >= deadline {
+                return Err(fate(perhaps_appended));
+            }
+            tokio::time::sleep(limits::LEADER_RETRY_PAUSE).await;
+            if !self.is_of_a_cluster() {
+                return Err(fate(perhaps_appended));
+            }
+        }
+    }
+
+    async fn attempt(&self, pending: &mut Pending) -> Attempt {
+        match self.leader() {
+            Some(leader) if leader == self.id => self.append(&mut pending.envelope).await,
+            Some(_) => self.forward.send(self.seal_forwarded(pending.encoded())).await,
+            None => Attempt::NotLeader,
+        }
+    }
+
+    /// Stamps, seals and appends on this node, which should be the leader.
+    async fn append(&self, envelope: &mut Envelope) -> Attempt {
+        if !self.allows(&envelope.proposal.command) {
+            // The proposer has applied a rise of the level that this node is about to apply, or the other way round. It
+            // looks and tries again.
+            return Attempt::NotLeader;
+        }
+        let Some(_counted) = self.in_flight.enter() else { return Attempt::Busy };
+        envelope.stamped = self.clock.now();
+        let sealed = self.codec.seal_command(envelope);
+        if sealed.len() > limits::LOG_PAYLOAD_BYTES {
+            tracing::error!(
+                kind = envelope.proposal.command.kind(),
+                bytes = sealed.len(),
+                "a proposal is too large for the log"
+            );
+            return Attempt::Busy;
+        }
+        // This node need not open again what it has just sealed; at most as many are kept as are counted.
+        let _kept = self.codec.keep(&sealed, envelope);
+        match self.raft.client_write(SealedCommand(sealed)).await {
+            Ok(response) => match response.data {
+                Some(applied) => {
+                    debug_assert_eq!(applied.proposal, envelope.proposal.id);
+                    Attempt::Applied(Receipt { index: response.log_id.index, outcome: applied.outcome })
+                }
+                None => Attempt::Unknown,
+            },
+            // openraft answers so only if it has appended nothing.
+            Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_))) => Attempt::NotLeader,
+            // Appended here and then overtaken by another leader, or this node is stopping.
+            Err(_) => Attempt::Unknown,
+        }
+    }
+
+    /// Seals a proposal for the leader. Each attempt does it anew: a term may have been retired since the last one.
+    fn seal_forwarded(&self, encoded: &[u8]) -> Bytes {
+        self.barrier.seal(SealedKind::ForwardedProposal, &self.id.0.to_le_bytes(), encoded).into()
+    }
+
+    /// Appends the proposals of a follower. They are not forwarded again.
+    pub(crate) async fn append_forwarded(&self, follower: NodeId, proposals: &[Bytes]) -> pb::ProposeResponse {
+        let results = proposals.iter().map(|proposal| self.append_sealed(follower, proposal));
+        pb::ProposeResponse { results: join_all(results).await }
+    }
+
+    async fn append_sealed(&self, follower: NodeId, proposal: &[u8]) -> pb::ProposeResult {
+        let opened = self.barrier.open(SealedKind::ForwardedProposal, &follower.0.to_le_bytes(), proposal);
+        let attempt = match opened.map(|encoded| codec::decode_proposal(&encoded)) {
+            Ok(Ok(proposal)) => self.append(&mut Envelope { proposal, stamped: Timestamp::ZERO }).await,
+            // The follower has applied a change of the keyring that this node is about to apply. It tries again.
+            Err(OpenError::UnknownTerm(_)) => Attempt::NotLeader,
+            Err(error) => {
+                tracing::error!(%follower, %error, "a forwarded proposal cannot be opened");
+                Attempt::Busy
+            }
+            Ok(Err(error)) => {
+                tracing::error!(%follower, %error, "a forwarded proposal cannot be read");
+                Attempt::Busy
+            }
+        };
+        self.result_to(attempt)
+    }
+
+    fn result_to(&self, attempt: Attempt) -> pb::ProposeResult {
+        let result = match attempt {
+            Attempt::Applied(receipt) => Answer::Applied(pb::Applied {
+                index: receipt.index,
+                outcome: codec::encode_outcome(&receipt.outcome).into(),
+            }),
+            Attempt::NotLeader => Answer::NotLeader(wire::not_leader_to(self.leader())),
+            Attempt::Busy => Answer::Busy(pb::Busy {}),
+            Attempt::Unknown => Answer::Unknown(pb::Unknown {}),
+        };
+        pb::ProposeResult { result: Some(result) }
+    }
+}
+
+impl From<pb::ProposeResult> for Attempt {
+    fn from(result: pb::ProposeResult) -> Self {
+        match result.result {
+            Some(Answer::Applied(applied)) => match codec::decode_outcome(&applied.outcome) {
+                Ok(outcome) => Self::Applied(Receipt { index: applied.index, outcome }),
+                Err(error) => {
+                    tracing::error!(%error, "the leader's answer cannot be read");
+                    Self::Unknown
+                }
+            },
+            Some(Answer::NotLeader(_)) => Self::NotLeader,
+            Some(Answer::Busy(_)) => Self::Busy,
+            Some(Answer::Unknown(_)) | None => Self::Unknown,
+        }
+    }
+}
+
+fn fate(perhaps_appended: bool) -> ProposeError {
+    if perhaps_appended { ProposeError::Unknown } else { ProposeError::Unavailable }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn proposals_under_way_are_bounded() {
+        let in_flight = InFlight::default();
+        let mut all: Vec<_> = (0..limits::PROPOSALS_IN_FLIGHT).map(|_| in_flight.enter().unwrap()).collect();
+        assert!(in_flight.enter().is_none());
+        all.pop();
+        assert!(in_flight.enter().is_some());
+        drop(all);
+        assert_eq!(in_flight.0.load(Ordering::Relaxed), 0);
+    }
+}

@@ -1,0 +1,145 @@
+//! Client certificates that the right authority has signed and that are good for nothing: ended ones, and those without
+//! exactly one URI.
+//!
+//! TLS could refuse them, and most clients would then report a lost connection and no reason. So the handshake succeeds,
+//! every request of the connection is refused in words that name the certificate and its fault, and the connection ends
+//! after the first one. Nothing behind the port sees such a request.
+
+use std::collections::HashMap;
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use rustls::pki_types::{CertificateDer, UnixTime};
+use tokio::sync::Notify;
+use x509_parser::prelude::{ASN1Time, FromDer, X509Certificate};
+
+use crate::client_cert::expiry::validity;
+use crate::identity::{ClientIdentity, IdentityError, uris};
+
+/// Characters of a certificate's name that are told.
+const NAME_CHARS: usize = 256;
+/// Names that are remembered as told.
+const NAMES: usize = 64;
+/// Time after which a name is told again.
+const TELL_AGAIN: Duration = Duration::from_mins(10);
+
+/// The fault of a client certificate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum CertificateFault {
+    /// The certificate is not valid any more.
+    #[error("it ended on {}", date(*.0))]
+    Ended(SystemTime),
+    /// The certificate is not valid yet, or this machine's clock is slow.
+    #[error("it is not valid before {}", date(*.0))]
+    NotYetValid(SystemTime),
+    /// The certificate names no client.
+    #[error("{0}")]
+    Name(#[source] IdentityError),
+}
+
+fn date(time: SystemTime) -> String {
+    let seconds = time.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+    let date = i64::try_from(seconds).ok().and_then(|seconds| ASN1Time::from_timestamp(seconds).ok());
+    date.map_or_else(|| seconds.to_string(), |date| date.to_string())
+}
+
+/// The client that a certificate names.
+///
+/// # Correctness
+/// Says nothing about who signed `leaf`: verify it first.
+///
+/// # Errors
+/// [`CertificateFault`].
+pub(crate) fn client_of(leaf: &CertificateDer<'_>, now: SystemTime) -> Result<ClientIdentity, CertificateFault> {
+    match validity(leaf) {
+        Some(valid) if *valid.end() < now => Err(CertificateFault::Ended(*valid.end())),
+        Some(valid) if *valid.start() > now => Err(CertificateFault::NotYetValid(*valid.start())),
+        Some(_) => ClientIdentity::from_certificate(leaf).map_err(CertificateFault::Name),
+        None => Err(CertificateFault::Name(IdentityError::Malformed)),
+    }
+}
+
+/// The time nearest to `now` at which a certificate is valid; `None` if it is valid now, or cannot be read.
+pub(crate) fn nearest_valid(leaf: &CertificateDer<'_>, now: UnixTime) -> Option<UnixTime> {
+    let valid = validity(leaf)?;
+    let now = UNIX_EPOCH.checked_add(Duration::from_secs(now.as_secs()))?;
+    let nearest = now.clamp(*valid.start(), *valid.end().max(valid.start()));
+    if nearest == now { None } else { nearest.duration_since(UNIX_EPOCH).ok().map(UnixTime::since_unix_epoch) }
+}
+
+/// The refusal of all requests of a connection.
+#[derive(Debug)]
+pub(crate) struct Refused {
+    pub(crate) text: String,
+    /// Wakes the connection when it has told a request.
+    pub(crate) told: Notify,
+}
+
+impl Refused {
+    pub(crate) fn new(name: &str, fault: CertificateFault) -> Self {
+        let text = format!("The client certificate {name} cannot be used: {fault}. Connect again with another one.");
+        Self { text, told: Notify::new() }
+    }
+}
+
+/// The URIs in a certificate, or else its subject.
+pub(crate) fn name_of(leaf: &CertificateDer<'_>) -> String {
+    let Ok((_, certificate)) = X509Certificate::from_der(leaf) else { return String::new() };
+    let uris = uris(&certificate).map(|uris| uris.join(", ")).unwrap_or_default();
+    let name = if uris.is_empty() { certificate.subject().to_string() } else { uris };
+    // It goes into an answer and into the log.
+    name.chars().filter(|c| !c.is_control()).take(NAME_CHARS).collect()
+}
+
+/// Names that the log has told lately. A client that tries again and again gets one line in ten minutes.
+#[derive(Debug, Default)]
+pub struct Lately(Mutex<HashMap<String, Instant>>);
+
+impl Lately {
+    /// Returns whether a name is due to be told, and notes it. Of many names at once some are left out.
+    pub fn is_due(&self, name: &str) -> bool {
+        let mut told = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        told.retain(|_, at| at.elapsed() < TELL_AGAIN);
+        if told.len() >= NAMES || told.contains_key(name) {
+            return false;
+        }
+        told.insert(name.to_owned(), Instant::now());
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rustls::pki_types::pem::PemObject;
+
+    use super::*;
+    use crate::pki::{CertificateAuthority, LEAF_VALIDITY};
+
+    #[test]
+    fn a_certificate_that_is_not_valid_now_is_told_with_its_date() {
+        let issued = UNIX_EPOCH + Duration::from_secs(1_790_000_000);
+        let authority = CertificateAuthority::create("clients", issued).unwrap();
+        let client = authority.issue_client("spiffe://corp/billing", "billing", issued).unwrap();
+        let leaf = CertificateDer::from_pem_slice(client.certificate.as_bytes()).unwrap();
+        assert_eq!(client_of(&leaf, issued).unwrap().uri(), "spiffe://corp/billing");
+
+        let valid = validity(&leaf).unwrap();
+        let (late, early) = (issued + 2 * LEAF_VALIDITY, issued - LEAF_VALIDITY);
+        assert_eq!(client_of(&leaf, late), Err(CertificateFault::Ended(*valid.end())));
+        assert_eq!(client_of(&leaf, early), Err(CertificateFault::NotYetValid(*valid.start())));
+        let unix = |time: SystemTime| UnixTime::since_unix_epoch(time.duration_since(UNIX_EPOCH).unwrap());
+        assert_eq!(nearest_valid(&leaf, unix(late)), Some(unix(*valid.end())));
+        assert_eq!(nearest_valid(&leaf, unix(early)), Some(unix(*valid.start())));
+        assert_eq!(nearest_valid(&leaf, unix(issued)), None);
+
+        let refused = Refused::new(&name_of(&leaf), CertificateFault::Ended(issued));
+        assert!(refused.text.contains("spiffe://corp/billing cannot be used: it ended on Sep 21"), "{}", refused.text);
+    }
+
+    #[test]
+    fn a_name_is_told_once_in_a_while_and_many_are_not_told_at_all() {
+        let told = Lately::default();
+        assert!(told.is_due("a") && !told.is_due("a") && told.is_due("b"));
+        assert_eq!((0..1_000).filter(|name| told.is_due(&name.to_string())).count(), NAMES - 2);
+    }
+}

@@ -1,0 +1,6 @@
+//! HTTP clients for servers outside the cluster, such as identity providers, webhooks and object stores.
+
+pub(crate) mod buffered;
+pub(crate) mod proxy;
+pub(crate) mod streaming;
+pub(crate) mod thumbprints;

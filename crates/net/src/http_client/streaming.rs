@@ -1,0 +1,280 @@
+//! One request to a server of others, with an answer that is read piece by piece. No redirect is followed.
+
+use std::net::SocketAddr;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+use std::{fmt, io};
+
+use http::header::{CONTENT_LENGTH, HOST, PROXY_AUTHORIZATION};
+use http::uri::{PathAndQuery, Scheme};
+use http::{Method, Request, Response, StatusCode, Uri};
+use http_body_util::{BodyExt, Full};
+use hyper::body::{Bytes, Incoming};
+use hyper::client::conn::http1;
+use hyper_util::rt::TokioIo;
+use rustls::pki_types::ServerName;
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::sync::Notify;
+use tokio::time::timeout;
+use tokio_rustls::TlsConnector;
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::http_client::buffered::{FetchError, HTTPS_PORT, Trust, for_http, reach};
+use crate::http_client::proxy::{Proxies, check_target};
+
+const HTTP_PORT: u16 = 80;
+
+/// An answer of a server. Its connection lasts as long as this value.
+pub struct Answered {
+    response: Response<Incoming>,
+    _connection: AbortOnDropHandle<Result<(), hyper::Error>>,
+}
+
+impl fmt::Debug for Answered {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Answered({})", self.status())
+    }
+}
+
+impl Answered {
+    /// The status, which may be that of a refusal.
+    pub fn status(&self) -> StatusCode {
+        self.response.status()
+    }
+
+    /// The value of a header, if it is a text.
+    pub fn header(&self, name: &str) -> Option<&str> {
+        self.response.headers().get(name)?.to_str().ok()
+    }
+
+    /// The next piece of the body; `None` at its end.
+    ///
+    /// # Errors
+    /// [`FetchError::Http`] when the body breaks off.
+    pub async fn next(&mut self) -> Result<Option<Bytes>, FetchError> {
+        while let Some(frame) = self.response.body_mut().frame().await {
+            if let Ok(piece) = frame.map_err(FetchError::Http)?.into_data() {
+                return Ok(Some(piece));
+            }
+        }
+        Ok(None)
+    }
+
+    /// The whole body, of so many bytes at the most.
+    ///
+    /// # Errors
+    /// [`FetchError`] when it is longer, or breaks off.
+    pub async fn whole(mut self, most: usize) -> Result<Vec<u8>, FetchError> {
+        let mut body = Vec::new();
+        while let Some(piece) = self.next().await? {
+            if body.len() + piece.len() > most {
+                return Err(FetchError::Body);
+            }
+            body.extend_from_slice(&piece);
+        }
+        Ok(body)
+    }
+}
+
+/// Sends a request to the server that its URI names, over TLS unless the URI says `http`. `may_reach` is asked about
+/// each address of that server. The caller bounds the time.
+///
+/// # Errors
+/// [`FetchError`] when there is no answer. Every status is one.
+pub async fn ask(
+    request: Request<Bytes>,
+    trust: Trust<'_>,
+    may_reach: impl Fn(&str, SocketAddr) -> bool,
+) -> Result<Answered, FetchError> {
+    ask_via(request, Route { trust, proxies: &Proxies::default(), stall_timeout: Duration::MAX }, may_reach).await
+}
+
+/// Connection settings for [`ask_via`].
+#[derive(Clone, Copy, Debug)]
+pub struct Route<'a> {
+    /// The CAs of the server.
+    pub trust: Trust<'a>,
+    /// The proxies to choose from.
+    pub proxies: &'a Proxies,
+    /// Time without a successful write after which a request that has no response yet fails. A slow upload that makes
+    /// progress never times out.
+    pub stall_timeout: Duration,
+}
+
+/// Sends a request like [`ask`], through a proxy if `route` has one for it. `may_reach` always applies to the server.
+///
+/// # Errors
+/// [`FetchError`] if there is no response.
+pub async fn ask_via(
+    request: Request<Bytes>,
+    route: Route<'_>,
+    may_reach: impl Fn(&str, SocketAddr) -> bool,
+) -> Result<Answered, FetchError> {
+    let progress = Arc::new(Notify::new());
+    let stalled = async { while timeout(route.stall_timeout, progress.notified()).await.is_ok() {} };
+    tokio::select! {
+        response = Box::pin(send(request, route, may_reach, progress.clone())) => response,
+        () = stalled => Err(FetchError::Timeout),
+    }
+}
+
+async fn send(
+    request: Request<Bytes>,
+    route: Route<'_>,
+    may_reach: impl Fn(&str, SocketAddr) -> bool,
+    progress: Arc<Notify>,
+) -> Result<Answered, FetchError> {
+    let uri = request.uri().clone();
+    let origin = Origin::of(&uri)?;
+    let mut request = in_origin_form(request)?;
+    let stream: Box<dyn Stream> = match route.proxies.select(&uri, &origin)? {
+        None => Box::new(Watched { stream: reach(&origin.host, origin.port, may_reach).await?, progress }),
+        Some(proxy) => {
+            check_target(&origin, may_reach).await?;
+            let stream = Box::new(Watched { stream: proxy.connect().await?, progress });
+            if origin.is_tls {
+                proxy.tunnel(stream, &origin).await?
+            } else {
+                *request.uri_mut() = uri;
+                request.headers_mut().extend(proxy.authorization.map(|value| (PROXY_AUTHORIZATION, value)));
+                stream
+            }
+        }
+    };
+    let stream = origin.secure(stream, route.trust).await?;
+    let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(FetchError::Http)?;
+    let connection = AbortOnDropHandle::new(tokio::spawn(connection));
+    let response = sender.send_request(request).await.map_err(FetchError::Http)?;
+    Ok(Answered { response, _connection: connection })
+}
+
+/// Moves the authority of the URI into `Host`, and adds `Content-Length`.
+fn in_origin_form(request: Request<Bytes>) -> Result<Request<Full<Bytes>>, FetchError> {
+    let (mut head, body) = request.into_parts();
+    let host = head.uri.authority().and_then(|authority| authority.as_str().parse().ok());
+    head.headers.entry(HOST).or_insert(host.ok_or(FetchError::Address)?);
+    if [Method::POST, Method::PUT].contains(&head.method) {
+        // Hyper omits the header for an empty body, and some servers respond to that with 411.
+        head.headers.insert(CONTENT_LENGTH, body.len().into());
+    }
+    head.uri = Uri::from(head.uri.path_and_query().cloned().unwrap_or_else(|| PathAndQuery::from_static("/")));
+    Ok(Request::from_parts(head, Full::new(body)))
+}
+
+/// A socket, possibly with TLS or a tunnel on top.
+pub(crate) trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
+
+impl<S: AsyncRead + AsyncWrite + Unpin + Send> Stream for S {}
+
+/// The server that a URI names. It is displayed as `host:port`.
+pub(crate) struct Origin {
+    /// An IPv6 address has no brackets here.
+    pub(crate) host: String,
+    pub(crate) port: u16,
+    pub(crate) is_tls: bool,
+}
+
+impl Origin {
+    pub(crate) fn of(uri: &Uri) -> Result<Self, FetchError> {
+        let authority = uri.authority().filter(|authority| !authority.as_str().contains('@'));
+        let authority = authority.ok_or(FetchError::Address)?;
+        let is_tls = uri.scheme() != Some(&Scheme::HTTP);
+        let port = authority.port_u16().unwrap_or(if is_tls { HTTPS_PORT } else { HTTP_PORT });
+        Ok(Self { host: authority.host().trim_matches(['[', ']']).to_owned(), port, is_tls })
+    }
+
+    /// Starts TLS on a connection to this server, if its scheme requires it.
+    pub(crate) async fn secure(
+        &self,
+        stream: Box<dyn Stream>,
+        trust: Trust<'_>,
+    ) -> Result<Box<dyn Stream>, FetchError> {
+        if !self.is_tls {
+            return Ok(stream);
+        }
+        let name = ServerName::try_from(self.host.clone()).map_err(|_| FetchError::Address)?;
+        let handshake = Box::pin(TlsConnector::from(for_http(trust)?).connect(name, stream));
+        Ok(Box::new(handshake.await.map_err(FetchError::Connection)?))
+    }
+}
+
+impl fmt::Display for Origin {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { host, port, .. } = self;
+        if host.contains(':') { write!(f, "[{host}]:{port}") } else { write!(f, "{host}:{port}") }
+    }
+}
+
+/// A stream that reports each successful write.
+struct Watched<S> {
+    stream: S,
+    progress: Arc<Notify>,
+}
+
+impl<S: Stream> AsyncRead for Watched<S> {
+    fn poll_read(mut self: Pin<&mut Self>, context: &mut Context<'_>, into: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_read(context, into)
+    }
+}
+
+impl<S: Stream> AsyncWrite for Watched<S> {
+    fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        let written = std::task::ready!(Pin::new(&mut self.stream).poll_write(context, bytes))?;
+        self.progress.notify_one();
+        Poll::Ready(Ok(written))
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_flush(context)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_shutdown(context)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn every_status_is_an_answer_and_its_body_has_a_bound() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        tokio::spawn(async move {
+            while let Ok((mut socket, _)) = listener.accept().await {
+                let mut request = Vec::new();
+                while !request.ends_with(b"\r\n\r\nbody") {
+                    request.push(socket.read_u8().await.unwrap());
+                }
+                let request = String::from_utf8(request).unwrap();
+                assert!(request.starts_with("PUT /a?b=c HTTP/1.1\r\n"), "{request}");
+                assert!(request.contains(&format!("host: {address}\r\n")), "{request}");
+                socket.write_all(b"HTTP/1.1 409 Conflict\r\ncontent-length: 3\r\netag: x\r\n\r\nwhy").await.unwrap();
+            }
+        });
+        let asked = async |may_reach: bool| {
+            let request = Request::put(format!("http://{address}/a?b=c")).body(Bytes::from_static(b"body")).unwrap();
+            ask(request, Trust::System { thumbprints: &[] }, |_, _| may_reach).await
+        };
+        let answered = asked(true).await.unwrap();
+        assert_eq!((answered.status(), answered.header("etag")), (StatusCode::CONFLICT, Some("x")));
+        assert_eq!(answered.whole(3).await.unwrap(), b"why");
+        assert!(matches!(asked(true).await.unwrap().whole(2).await, Err(FetchError::Body)));
+        assert!(matches!(asked(false).await, Err(FetchError::Forbidden)));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn stalled_request_times_out() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let request = Request::get(format!("http://{}/", listener.local_addr().unwrap())).body(Bytes::new()).unwrap();
+        let (trust, proxies) = (Trust::System { thumbprints: &[] }, &Proxies::default());
+        let response = ask_via(request, Route { trust, proxies, stall_timeout: Duration::from_mins(1) }, |_, _| true);
+        assert!(matches!(response.await, Err(FetchError::Timeout)));
+    }
+}

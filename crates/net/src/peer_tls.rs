@@ -1,0 +1,354 @@
+//! The peer port, from both ends: the certificate of a node, and the nodes that it takes for its peers.
+//!
+//! A certificate counts if the authority of nodes has signed it for that node, and it is in date or its key is pinned.
+//! So a cluster that was off for longer than its certificates last, or whose clocks are wrong, finds together again.
+//!
+//! Both ends share what they go by, and it can be replaced: new connections use the new certificate, also those of
+//! channels that were made before.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+
+use aws_lc_rs::digest::{SHA256, digest};
+use aws_lc_rs::signature::{ECDSA_P256_SHA256_ASN1, UnparsedPublicKey};
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::client::{ResolvesClientCert, Resumption};
+use rustls::crypto::WebPkiSupportedAlgorithms;
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::server::ParsedCertificate;
+use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::{
+    CertificateError, ClientConfig, DigitallySignedStruct, OtherError, RootCertStore, SignatureScheme, client, version,
+};
+use types::{ClusterId, NodeId};
+use x509_parser::prelude::{FromDer, X509Certificate};
+
+use crate::client_cert::rejected::nearest_valid;
+use crate::identity::{IdentityError, PeerIdentity};
+use crate::pki::{self, PrivateKeyPem};
+use crate::server_cert_error::UntrustedNodeCa;
+use crate::swappable::Current;
+use crate::tls::{H2, PROVIDER, Presence, ServerTls, TlsError, certified_key, client_verifier, refused, roots};
+
+/// Characters of an untrusted issuer's name that an error repeats.
+const ISSUER_CHARS: usize = 128;
+
+/// SHA-256 of a public key, as its certificate has it.
+pub type KeyDigest = [u8; 32];
+/// The pinned keys of nodes.
+pub type Pins = BTreeMap<NodeId, Vec<KeyDigest>>;
+
+/// The certificate of a node, and the facts by which it knows its peers.
+#[derive(Clone)]
+pub(crate) struct Peering {
+    own: Arc<CertifiedKey>,
+    /// The authorities that the node was started with.
+    configured: Authorities,
+    /// Authorities of its cluster, once it knows them.
+    of_cluster: Option<Authorities>,
+    pins: Pins,
+}
+
+/// Authorities of nodes, for both ends of a connection.
+#[derive(Clone)]
+struct Authorities {
+    pem: Arc<str>,
+    roots: Arc<RootCertStore>,
+    chain: Arc<dyn ClientCertVerifier>,
+}
+
+impl Authorities {
+    fn read(node_ca: &str) -> Result<Self, TlsError> {
+        let chain = client_verifier(node_ca, "node CA", Presence::Required)?;
+        Ok(Self { pem: node_ca.into(), roots: Arc::new(roots(node_ca, "node CA")?), chain })
+    }
+}
+
+impl Peering {
+    fn authorities(&self) -> &Authorities {
+        self.of_cluster.as_ref().unwrap_or(&self.configured)
+    }
+
+    /// Verifies a certificate by the authority, at a time when it is valid if `node` has pinned its key.
+    fn verify<T>(
+        &self,
+        leaf: &CertificateDer<'_>,
+        node: Option<NodeId>,
+        now: UnixTime,
+        by_authority: impl Fn(UnixTime) -> Result<T, rustls::Error>,
+    ) -> Result<T, rustls::Error> {
+        by_authority(now).or_else(|error| {
+            let pinned = node.and_then(|node| self.pins.get(&node));
+            let is_pinned = pinned.is_some_and(|keys| key_digest(leaf).is_some_and(|key| keys.contains(&key)));
+            let at = nearest_valid(leaf, now).filter(|_| is_pinned).ok_or(error)?;
+            by_authority(at)
+        })
+    }
+
+    /// Adds the names of both CAs to the error for a node of `cluster` whose issuer is not trusted. An issuer that has
+    /// the name of a trusted CA and another key fails with a bad signature.
+    fn explain(&self, error: rustls::Error, leaf: &CertificateDer<'_>, cluster: ClusterId) -> rustls::Error {
+        use CertificateError::{BadSignature, UnknownIssuer};
+        let is_untrusted = matches!(error, rustls::Error::InvalidCertificate(UnknownIssuer | BadSignature));
+        let Ok((_, certificate)) = X509Certificate::from_der(leaf) else { return error };
+        if !is_untrusted || node_of(leaf, cluster).is_err() {
+            return error;
+        }
+        let issuer = certificate.issuer().to_string().escape_debug().take(ISSUER_CHARS).collect();
+        let trusted = pki::certificates(&self.authorities().pem).unwrap_or_default();
+        let trusted = trusted.iter().map(|ca| pki::describe(ca)).collect::<Vec<_>>().join(" and ");
+        CertificateError::Other(OtherError(Arc::new(UntrustedNodeCa { issuer, trusted }))).into()
+    }
+
+    /// Verifies the certificate of a node that calls.
+    pub(crate) fn verify_caller(
+        &self,
+        cluster: ClusterId,
+        leaf: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        now: UnixTime,
+    ) -> Result<ClientCertVerified, rustls::Error> {
+        let caller = node_of(leaf, cluster);
+        let node = caller.as_ref().ok().map(|caller| caller.node);
+        let verified = self.verify(leaf, node, now, |at| self.chain().verify_client_cert(leaf, intermediates, at))?;
+        caller.map_err(refused)?;
+        Ok(verified)
+    }
+
+    pub(crate) fn chain(&self) -> Arc<dyn ClientCertVerifier> {
+        self.authorities().chain.clone()
+    }
+
+    pub(crate) fn own(&self) -> SingleCertAndKey {
+        SingleCertAndKey::from(self.own.clone())
+    }
+}
+
+/// The digest of the key in a certificate; `None` if it cannot be read.
+pub(crate) fn key_digest(leaf: &CertificateDer<'_>) -> Option<KeyDigest> {
+    let (_, certificate) = X509Certificate::from_der(leaf).ok()?;
+    digest(&SHA256, certificate.public_key().raw).as_ref().try_into().ok()
+}
+
+pub(crate) fn node_of(leaf: &CertificateDer<'_>, cluster: ClusterId) -> Result<PeerIdentity, IdentityError> {
+    let identity = PeerIdentity::from_certificate(leaf)?;
+    if identity.cluster == cluster { Ok(identity) } else { Err(IdentityError::OtherCluster) }
+}
+
+/// A node towards its peers: the configuration by which it dials each of them, and the one of its own peer port. Clones
+/// share the certificate.
+#[derive(Clone)]
+pub struct PeerDialer {
+    cluster: ClusterId,
+    node: NodeId,
+    current: Current<Peering>,
+}
+
+impl PeerDialer {
+    /// Reads a node's certificate and key and the authority of its peers. All texts are PEM, and intermediates may
+    /// follow `certificate`.
+    ///
+    /// # Errors
+    /// [`TlsError`] when a text cannot be read, the key is of another certificate, or the own certificate is not
+    /// that of a node of `cluster`.
+    pub fn new(node_ca: &str, certificate: &str, key: &PrivateKeyPem, cluster: ClusterId) -> Result<Self, TlsError> {
+        let own = certified_key(certificate, key)?;
+        let node = own_node(&own, cluster)?;
+        let (own, configured) = (Arc::new(own), Authorities::read(node_ca)?);
+        let current = Current::new(Peering { own, configured, of_cluster: None, pins: Pins::new() });
+        Ok(Self { cluster, node, current })
+    }
+
+    /// The node that the own certificate names.
+    pub const fn node(&self) -> NodeId {
+        self.node
+    }
+
+    /// The configuration of the peer port.
+    ///
+    /// # Errors
+    /// [`TlsError::Config`] when the provider has no TLS 1.3.
+    pub fn server(&self) -> Result<ServerTls, TlsError> {
+        ServerTls::of_peers(self.cluster, self.current.clone())
+    }
+
+    /// The digest of the own key, by which peers pin it.
+    ///
+    /// # Errors
+    /// [`TlsError::Key`] when the own certificate cannot be read.
+    pub fn own_key(&self) -> Result<KeyDigest, TlsError> {
+        let own = self.current.get().own.clone();
+        let leaf = own.end_entity_cert().map_err(TlsError::Key)?;
+        key_digest(leaf).ok_or(TlsError::OwnCertificate(IdentityError::Malformed))
+    }
+
+    /// Uses another certificate of the same node on new connections. Both texts are PEM.
+    ///
+    /// # Errors
+    /// [`TlsError`] as [`Self::new`]; the old certificate stays then.
+    pub fn renew(&self, certificate: &str, key: &PrivateKeyPem) -> Result<(), TlsError> {
+        let own = certified_key(certificate, key)?;
+        if own_node(&own, self.cluster)? != self.node {
+            return Err(TlsError::OwnCertificate(IdentityError::OtherNode));
+        }
+        self.current.change(|before| Peering { own: Arc::new(own), ..before.clone() });
+        Ok(())
+    }
+
+    /// Takes the certificates of the cluster's authorities, PEM, and of these pinned keys on new connections. An empty
+    /// text stands for the authorities that the node was started with.
+    ///
+    /// # Errors
+    /// [`TlsError`] when the text cannot be read; nothing changes then.
+    pub fn trust(&self, node_ca: &str, pins: Pins) -> Result<(), TlsError> {
+        let of_cluster = if node_ca.is_empty() { None } else { Some(Authorities::read(node_ca)?) };
+        self.current.change(|before| Peering { of_cluster, pins, ..before.clone() });
+        Ok(())
+    }
+
+    /// The authorities and the pinned keys that [`Self::trust`] has taken last.
+    pub fn trusted(&self) -> (String, Pins) {
+        let current = self.current.get();
+        let authorities = current.of_cluster.as_ref().map(|authorities| authorities.pem.to_string());
+        (authorities.unwrap_or_default(), current.pins.clone())
+    }
+
+    /// Takes other authorities in the place of those that the node was started with, PEM.
+    ///
+    /// # Errors
+    /// [`TlsError`] when the text cannot be read; nothing changes then.
+    pub fn configure(&self, node_ca: &str) -> Result<(), TlsError> {
+        let configured = Authorities::read(node_ca)?;
+        self.current.change(|before| Peering { configured, ..before.clone() });
+        Ok(())
+    }
+
+    /// Signs `message` with the key of the own certificate, see [`verify_node_signature`].
+    ///
+    /// # Errors
+    /// [`TlsError::Key`] when the key is none of those that `issue-node` makes.
+    pub fn sign(&self, message: &[u8]) -> Result<Vec<u8>, TlsError> {
+        let signer = self.current.get().own.key.choose_scheme(&[SignatureScheme::ECDSA_NISTP256_SHA256]);
+        let signer =
+            signer.ok_or_else(|| TlsError::Key(rustls::Error::General("the key is not of P-256".to_owned())))?;
+        signer.sign(message).map_err(TlsError::Key)
+    }
+
+    /// A configuration that connects to `node` only, whatever its address.
+    ///
+    /// # Errors
+    /// [`TlsError::Config`] when the provider has no TLS 1.3.
+    pub fn config_for(&self, node: NodeId) -> Result<Arc<ClientConfig>, TlsError> {
+        let verifier = PinnedNode {
+            current: self.current.clone(),
+            expected: PeerIdentity { cluster: self.cluster, node },
+            algorithms: PROVIDER.signature_verification_algorithms,
+        };
+        let mut config = ClientConfig::builder_with_provider(PROVIDER.clone())
+            .with_protocol_versions(&[&version::TLS13])
+            .map_err(TlsError::Config)?
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(verifier))
+            .with_client_cert_resolver(Arc::new(OwnCertificate(self.current.clone())));
+        config.alpn_protocols = vec![H2.to_vec()];
+        config.resumption = Resumption::disabled();
+        config.enable_sni = false;
+        Ok(Arc::new(config))
+    }
+}
+
+impl fmt::Debug for PeerDialer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "PeerDialer({})", self.cluster)
+    }
+}
+
+fn own_node(own: &CertifiedKey, cluster: ClusterId) -> Result<NodeId, TlsError> {
+    let leaf = own.end_entity_cert().map_err(TlsError::Key)?;
+    node_of(leaf, cluster).map(|identity| identity.node).map_err(TlsError::OwnCertificate)
+}
+
+/// Returns whether the key of a node's certificate has signed `message`, with [`PeerDialer::sign`].
+///
+/// # Correctness
+/// Says nothing about who signed `leaf`: verify it first.
+pub fn verify_node_signature(leaf: &CertificateDer<'_>, message: &[u8], signature: &[u8]) -> bool {
+    let Ok((_, certificate)) = X509Certificate::from_der(leaf) else { return false };
+    let key = &certificate.public_key().subject_public_key.data;
+    UnparsedPublicKey::new(&ECDSA_P256_SHA256_ASN1, key).verify(message, signature).is_ok()
+}
+
+/// Shows the certificate that the node has when it dials.
+#[derive(Debug)]
+struct OwnCertificate(Current<Peering>);
+
+impl ResolvesClientCert for OwnCertificate {
+    fn resolve(&self, _root_hint_subjects: &[&[u8]], _sigschemes: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
+        Some(self.0.get().own.clone())
+    }
+
+    fn has_certs(&self) -> bool {
+        true
+    }
+}
+
+/// Verifies that a server is one certain node, by the authority and the URI of its certificate.
+#[derive(Debug)]
+struct PinnedNode {
+    current: Current<Peering>,
+    expected: PeerIdentity,
+    algorithms: WebPkiSupportedAlgorithms,
+}
+
+impl ServerCertVerifier for PinnedNode {
+    fn verify_server_cert(
+        &self,
+        end_entity: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        _server_name: &ServerName<'_>,
+        _ocsp_response: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, rustls::Error> {
+        let certificate = ParsedCertificate::try_from(end_entity)?;
+        let peering = self.current.get();
+        let verified = peering.verify(end_entity, Some(self.expected.node), now, |at| {
+            client::verify_server_cert_signed_by_trust_anchor(
+                &certificate,
+                &peering.authorities().roots,
+                intermediates,
+                at,
+                self.algorithms.all,
+            )
+        });
+        verified.map_err(|error| peering.explain(error, end_entity, self.expected.cluster))?;
+        let found = node_of(end_entity, self.expected.cluster).map_err(refused)?;
+        if found != self.expected {
+            return Err(refused(IdentityError::OtherNode));
+        }
+        Ok(ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        cert: &CertificateDer<'_>,
+        dss: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        rustls::crypto::verify_tls12_signature(message, cert, dss, &self.algorithms)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        cert: &CertificateDer<'_>,
+        dss: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        rustls::crypto::verify_tls13_signature(message, cert, dss, &self.algorithms)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.algorithms.supported_schemes()
+    }
+}

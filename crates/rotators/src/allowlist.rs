@@ -1,0 +1,204 @@
+//! The hosts, users and master secrets that a built-in rotator may use.
+
+use std::net::{IpAddr, SocketAddr};
+
+use ipnet::IpNet;
+use rotation::Failure;
+use types::address::is_of_nobody;
+use types::{SecretArn, limits};
+
+use crate::config::{Invalid, Reach};
+use crate::connection::ADDRESSES;
+
+/// The suffix that makes a user's name that of its alternate: the convention of AWS's functions.
+pub(crate) const CLONE_SUFFIX: &str = "_clone";
+
+/// A [`Reach`] that was read.
+#[derive(Debug)]
+pub(crate) struct Granted {
+    hosts: Vec<String>,
+    networks: Vec<IpNet>,
+    users: Vec<String>,
+    master_secrets: Vec<String>,
+}
+
+impl Granted {
+    pub(crate) fn parse(reach: &Reach) -> Result<Self, Invalid> {
+        let Reach { hosts, cidrs, users, master_secrets } = reach;
+        if [hosts, cidrs, users, master_secrets].iter().any(|entries| entries.len() > limits::ROTATOR_REACH) {
+            return Err(Invalid::TooMany);
+        }
+        if hosts.is_empty() && cidrs.is_empty() {
+            return Err(Invalid::Nothing("a host or a network that it may connect to"));
+        }
+        if users.is_empty() {
+            return Err(Invalid::Nothing("a user that it may change, or a pattern of users"));
+        }
+        if users.iter().any(|user| user.is_empty() || user.chars().count() > limits::ROTATOR_REACH_CHARS) {
+            return Err(Invalid::User);
+        }
+        let host = |host: &String| if is_host(host) { Ok(canonical(host)) } else { Err(Invalid::Host(host.clone())) };
+        let network = |cidr: &String| {
+            // A single address is the network of itself.
+            let alone = || cidr.parse::<IpAddr>().map(IpNet::from);
+            cidr.parse::<IpNet>().or_else(|_| alone()).map_err(|_| Invalid::Cidr(cidr.clone()))
+        };
+        let secret = |arn: &String| {
+            let named = arn.starts_with("arn:aws:secretsmanager:") && SecretArn::from_stored(arn).namespace().is_some();
+            if named { Ok(arn.clone()) } else { Err(Invalid::MasterSecret(arn.clone())) }
+        };
+        Ok(Self {
+            hosts: hosts.iter().map(host).collect::<Result<_, _>>()?,
+            networks: cidrs.iter().map(network).collect::<Result<_, _>>()?,
+            users: users.clone(),
+            master_secrets: master_secrets.iter().map(secret).collect::<Result<_, _>>()?,
+        })
+    }
+
+    /// Looks a host up, once, and keeps the addresses that may be connected to.
+    ///
+    /// # Errors
+    /// When there are none.
+    pub(crate) async fn resolve(&self, host: &str, port: u16) -> Result<Vec<SocketAddr>, Failure> {
+        let named = self.allows_name(host);
+        if !named && self.networks.is_empty() {
+            return Err(Failure::new("the rotator may not connect to the host that the secret names"));
+        }
+        let found = tokio::net::lookup_host((host, port)).await;
+        let found = found
+            .map_err(|error| Failure::new(format_args!("the host that the secret names was not found: {error}")))?;
+        let may = |address: &SocketAddr| {
+            let ip = address.ip();
+            !is_of_nobody(ip) && (named || self.allows_address(ip))
+        };
+        let allowed: Vec<SocketAddr> = found.take(ADDRESSES).filter(may).collect();
+        if allowed.is_empty() {
+            return Err(Failure::new("the rotator may not connect to the addresses of the host that the secret names"));
+        }
+        Ok(allowed)
+    }
+
+    fn allows_name(&self, host: &str) -> bool {
+        let host = canonical(host);
+        self.hosts.iter().any(|allowed| match allowed.strip_prefix('*') {
+            Some(end) => host.len() > end.len() && host.ends_with(end),
+            None => host == *allowed,
+        })
+    }
+
+    fn allows_address(&self, address: IpAddr) -> bool {
+        // Or ::ffff:10.0.0.1 would pass by a network of IPv4, and be refused by it.
+        let address = address.to_canonical();
+        self.networks.iter().any(|network| network.contains(&address))
+    }
+
+    /// Returns whether a user may be changed: the user itself is allowed, or the one whose alternate it is.
+    pub(crate) fn may_change(&self, user: &str) -> Result<(), Failure> {
+        let allowed = |user: &str| self.users.iter().any(|pattern| matches(pattern, user));
+        if allowed(user) || user.strip_suffix(CLONE_SUFFIX).is_some_and(allowed) {
+            return Ok(());
+        }
+        Err(Failure::new("the rotator may not change the user that the secret names"))
+    }
+
+    /// Returns whether a secret may be used to change other users.
+    pub(crate) fn may_use(&self, master_secret: &str) -> Result<(), Failure> {
+        if self.master_secrets.iter().any(|granted| granted == master_secret) {
+            return Ok(());
+        }
+        Err(Failure::new("the rotator may not use the master secret that the secret names"))
+    }
+}
+
+/// A name or an address, or `*.` and the end of names.
+fn is_host(host: &str) -> bool {
+    let name = host.strip_prefix("*.").unwrap_or(host);
+    let known = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.' | ':');
+    !name.is_empty() && name.len() <= 253 && name.chars().all(known)
+}
+
+/// DNS knows no case, and a final dot says only that nothing is to be appended.
+fn canonical(host: &str) -> String {
+    host.strip_suffix('.').unwrap_or(host).to_ascii_lowercase()
+}
+
+/// Compares with a pattern in which `*` stands for any characters, in a time that is bounded by the product of lengths.
+fn matches(pattern: &str, text: &str) -> bool {
+    let mut parts = pattern.split('*');
+    let Some(mut rest) = parts.next().and_then(|first| text.strip_prefix(first)) else { return false };
+    let Some(last) = pattern.contains('*').then(|| parts.next_back()).flatten() else { return rest.is_empty() };
+    for part in parts {
+        let Some(at) = rest.find(part) else { return false };
+        rest = rest.get(at + part.len()..).unwrap_or_default();
+    }
+    rest.ends_with(last)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn granted(hosts: &[&str], cidrs: &[&str], users: &[&str]) -> Result<Granted, Invalid> {
+        let strings = |entries: &[&str]| entries.iter().map(|&entry| entry.to_owned()).collect();
+        let (hosts, cidrs, users) = (strings(hosts), strings(cidrs), strings(users));
+        Granted::parse(&Reach { hosts, cidrs, users, master_secrets: Vec::new() })
+    }
+
+    #[test]
+    fn a_pattern_stands_for_whole_names() {
+        for (pattern, text) in
+            [("*", ""), ("*", "a"), ("app", "app"), ("app_*", "app_"), ("*a*b*", "xaybz"), ("a*a", "aa")]
+        {
+            assert!(matches(pattern, text), "{pattern} {text}");
+        }
+        for (pattern, text) in
+            [("app", "app2"), ("app", "xapp"), ("a*a", "a"), ("*ab*b", "ab"), ("", "a"), ("app_*", "app")]
+        {
+            assert!(!matches(pattern, text), "{pattern} {text}");
+        }
+    }
+
+    #[test]
+    fn an_alternate_is_allowed_with_its_user_and_no_way_round() {
+        let reach = granted(&["db"], &[], &["app", "job_*"]).unwrap();
+        for user in ["app", "app_clone", "job_1", "job_1_clone"] {
+            assert!(reach.may_change(user).is_ok(), "{user}");
+        }
+        for user in ["admin", "admin_clone", "app_clone_clone", "App", "app "] {
+            assert!(reach.may_change(user).is_err(), "{user}");
+        }
+        // The alternate of `admin` would otherwise be allowed.
+        assert!(granted(&["db"], &[], &["*_clone"]).unwrap().may_change("admin").is_err());
+    }
+
+    #[tokio::test]
+    async fn only_what_was_granted_is_connected_to() {
+        let by_name = granted(&["LocalHost.", "*.internal"], &[], &["*"]).unwrap();
+        assert!(by_name.resolve("localhost", 1).await.is_ok());
+        assert!(by_name.allows_name("db.internal") && by_name.allows_name("a.b.INTERNAL."));
+        for host in ["127.0.0.1", "internal", ".internal", "db.internal.example", "xinternal"] {
+            assert!(!by_name.allows_name(host), "{host}");
+            assert!(by_name.resolve(host, 1).await.is_err(), "{host}");
+        }
+
+        let by_address = granted(&[], &["127.0.0.0/8"], &["*"]).unwrap();
+        for host in ["127.0.0.1", "127.9.9.9", "::ffff:127.0.0.1"] {
+            assert!(by_address.resolve(host, 1).await.is_ok(), "{host}");
+        }
+        for host in ["10.0.0.1", "0.0.0.0", "::", "169.254.169.254", "::ffff:10.0.0.1"] {
+            assert!(by_address.resolve(host, 1).await.is_err(), "{host}");
+        }
+        // No grant reaches a forbidden address.
+        let link = granted(&["169.254.169.254"], &["169.254.0.0/16"], &["*"]).unwrap();
+        assert!(link.resolve("169.254.169.254", 1).await.is_err());
+    }
+
+    #[test]
+    fn what_is_wrong_is_named() {
+        assert!(granted(&[], &[], &["*"]).unwrap_err().to_string().contains("a host or a network"));
+        assert!(granted(&["db"], &[], &[]).unwrap_err().to_string().contains("a user"));
+        assert_eq!(granted(&["a b"], &[], &["*"]).unwrap_err(), Invalid::Host("a b".to_owned()));
+        assert_eq!(granted(&["*"], &[], &["*"]).unwrap_err(), Invalid::Host("*".to_owned()));
+        assert_eq!(granted(&[], &["10.0.0.0/33"], &["*"]).unwrap_err(), Invalid::Cidr("10.0.0.0/33".to_owned()));
+    }
+}

@@ -1,0 +1,230 @@
+//! The login of a MySQL connection, which is passed on packet by packet.
+//!
+//! The driver speaks as to a server on this machine, without TLS. Here its connection gets TLS if the server has it,
+//! and what the server asks for is looked at first: a driver on a Unix socket tells the password as it is.
+//!
+//! Source: "Connection Phase" of the MySQL client/server protocol. TLS takes a packet of the client, so the numbers of
+//! the packets after it differ by one between the two sides.
+
+use std::io;
+
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::UnixStream;
+use types::TlsMode;
+use zeroize::Zeroizing;
+
+use crate::connection::{SHOWS_PASSWORD, Socket};
+use crate::relay::{Findings, Way};
+
+/// Bytes of a packet before the login is over; a greeting has some hundred.
+const MOST_BYTES: usize = 16 << 10;
+/// Packets of the server before the login is over; the longest has five.
+const MOST_PACKETS: usize = 16;
+const HEAD_BYTES: usize = 4;
+/// CLIENT_SSL, in the second of the bytes that tell what a side is capable of.
+const HAS_TLS: u8 = 0x08;
+/// Bytes of a client's answer before its user name. They are also its request for TLS.
+const REQUEST_BYTES: usize = 32;
+
+/// First bytes of the server's packets.
+const OK: u8 = 0x00;
+const MORE_DATA: u8 = 0x01;
+const OTHER_METHOD: u8 = 0xfe;
+const ERROR: u8 = 0xff;
+/// Answers of `caching_sha2_password`: the password is known, and the password is wanted.
+const IS_KNOWN: u8 = 0x03;
+const TELL_ME: u8 = 0x04;
+/// Methods that the driver has and that prove a password without telling it, but for [`TELL_ME`].
+const METHODS: [&[u8]; 2] = [b"mysql_native_password", b"caching_sha2_password"];
+
+/// Passes a login on, and answers the server's side of the connection when it is over.
+///
+/// # Errors
+/// When either side ends it, and when the server lacks the TLS that is demanded. `PermissionDenied` when the server
+/// wants another login than it may have, such as a password that others could read.
+pub(crate) async fn pass(
+    driver: &mut UnixStream,
+    mut server: Box<dyn Socket>,
+    way: &Way,
+    findings: &Findings,
+) -> io::Result<Box<dyn Socket>> {
+    let mut greeting = Packet::read(&mut server).await?;
+    if greeting.first() == Some(ERROR) {
+        greeting.write(driver).await?;
+        return Ok(server);
+    }
+    let has_tls = greeting.take_tls()?;
+    if !has_tls && way.tls.mode >= TlsMode::Require {
+        return Err(io::Error::other("the server has no TLS"));
+    }
+    greeting.write(driver).await?;
+    let mut answer = Packet::read(driver).await?;
+    let is_encrypted = has_tls && way.tls.mode != TlsMode::Disable;
+    let mut may_see_passwords = false;
+    if is_encrypted {
+        let request = answer.ask_for_tls()?;
+        request.write(&mut server).await?;
+        let (encrypted, acquaintance) = way.encrypt(server).await?;
+        findings.note(Some(&acquaintance));
+        may_see_passwords = acquaintance.may_see_passwords();
+        server = encrypted;
+    }
+    let shift = u8::from(is_encrypted);
+    answer.renumbered(shift).write(&mut server).await?;
+    for _ in 0..MOST_PACKETS {
+        let said = Packet::read(&mut server).await?;
+        let next = said.next(may_see_passwords)?;
+        said.renumbered(shift.wrapping_neg()).write(driver).await?;
+        match next {
+            Next::Over => return Ok(server),
+            Next::Server => {}
+            Next::Driver => Packet::read(driver).await?.renumbered(shift).write(&mut server).await?,
+        }
+    }
+    Err(no_mysql())
+}
+
+/// The side that speaks next.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Next {
+    Server,
+    Driver,
+    /// The login has succeeded or failed.
+    Over,
+}
+
+/// A packet with its head: three bytes of length, and its number.
+struct Packet(Zeroizing<Vec<u8>>);
+
+impl Packet {
+    async fn read(from: &mut (impl AsyncReadExt + Unpin)) -> io::Result<Self> {
+        let mut head = [0; HEAD_BYTES];
+        from.read_exact(&mut head).await?;
+        let [a, b, c, _] = head;
+        let length = usize::try_from(u32::from_le_bytes([a, b, c, 0])).unwrap_or(usize::MAX);
+        if length == 0 || length > MOST_BYTES {
+            return Err(no_mysql());
+        }
+        let mut packet = Zeroizing::new(vec![0; HEAD_BYTES + length]);
+        let (start, body) = packet.split_at_mut(HEAD_BYTES);
+        start.copy_from_slice(&head);
+        from.read_exact(body).await?;
+        Ok(Self(packet))
+    }
+
+    async fn write(&self, to: &mut (impl AsyncWriteExt + Unpin)) -> io::Result<()> {
+        to.write_all(&self.0).await?;
+        to.flush().await
+    }
+
+    fn body(&self) -> &[u8] {
+        self.0.get(HEAD_BYTES..).unwrap_or_default()
+    }
+
+    fn first(&self) -> Option<u8> {
+        self.body().first().copied()
+    }
+
+    fn renumbered(mut self, by: u8) -> Self {
+        if let Some(number) = self.0.get_mut(HEAD_BYTES - 1) {
+            *number = number.wrapping_add(by);
+        }
+        self
+    }
+
+    /// Takes the mention of TLS out of a greeting, and answers whether it was there.
+    fn take_tls(&mut self) -> io::Result<bool> {
+        // The protocol's version, that of the server up to a zero, a number, eight bytes of a challenge, and a zero.
+        let version = self.body().iter().position(|byte| *byte == 0).ok_or_else(no_mysql)?;
+        let capabilities = HEAD_BYTES + version + 1 + 4 + 8 + 1;
+        let second = self.0.get_mut(capabilities + 1).ok_or_else(no_mysql)?;
+        let has_tls = *second & HAS_TLS != 0;
+        *second &= !HAS_TLS;
+        Ok(has_tls)
+    }
+
+    /// Has a client's answer say that it comes over TLS, and makes the request for that, which is its beginning.
+    fn ask_for_tls(&mut self) -> io::Result<Self> {
+        *self.0.get_mut(HEAD_BYTES + 1).ok_or_else(no_mysql)? |= HAS_TLS;
+        let body = self.body().get(..REQUEST_BYTES).ok_or_else(no_mysql)?;
+        let length = u8::try_from(REQUEST_BYTES).unwrap_or_default();
+        let number = self.0.get(HEAD_BYTES - 1).copied().unwrap_or_default();
+        Ok(Self(Zeroizing::new([&[length, 0, 0, number], body].concat())))
+    }
+
+    /// The next step after a packet of the server.
+    ///
+    /// # Errors
+    /// When it asks for the password as it is and may not see it, and when the driver has not what it asks for.
+    fn next(&self, may_see_passwords: bool) -> io::Result<Next> {
+        match self.body() {
+            [OK | ERROR, ..] => Ok(Next::Over),
+            [MORE_DATA, IS_KNOWN] => Ok(Next::Server),
+            [MORE_DATA, TELL_ME] if may_see_passwords => Ok(Next::Driver),
+            [MORE_DATA, TELL_ME] => Err(refusal(SHOWS_PASSWORD)),
+            [OTHER_METHOD, method @ ..] => {
+                let name = method.split(|byte| *byte == 0).next().unwrap_or_default();
+                if METHODS.contains(&name) {
+                    return Ok(Next::Driver);
+                }
+                if name == b"mysql_clear_password" && !may_see_passwords {
+                    return Err(refusal(SHOWS_PASSWORD));
+                }
+                let known = name.iter().all(|byte| byte.is_ascii_alphanumeric() || *byte == b'_') && name.len() <= 64;
+                let name = if known { String::from_utf8_lossy(name) } else { "another one".into() };
+                Err(refusal(&format!("the rotator does not have the user's method of authentication: {name}")))
+            }
+            _ => Err(no_mysql()),
+        }
+    }
+}
+
+fn refusal(why: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::PermissionDenied, why)
+}
+
+fn no_mysql() -> io::Error {
+    io::Error::other("the server does not speak MySQL's protocol")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn packet(number: u8, body: &[u8]) -> Packet {
+        let length = u8::try_from(body.len()).unwrap();
+        Packet(Zeroizing::new([&[length, 0, 0, number], body].concat()))
+    }
+
+    #[test]
+    fn a_password_as_it_is_is_told_only_to_who_may_see_it() {
+        let next = |body: &[u8], may_see| packet(2, body).next(may_see).map_err(|error| error.to_string());
+        for may_see in [false, true] {
+            assert_eq!(next(b"\x00\0\0", may_see), Ok(Next::Over));
+            assert_eq!(next(b"\xff\x15\x04", may_see), Ok(Next::Over));
+            assert_eq!(next(b"\x01\x03", may_see), Ok(Next::Server));
+            assert_eq!(next(b"\xfemysql_native_password\0challenge\0", may_see), Ok(Next::Driver));
+            let unknown = next(b"\xfesha256_password\0challenge\0", may_see).unwrap_err();
+            assert!(unknown.ends_with("authentication: sha256_password"), "{unknown}");
+            assert!(next(b"\xfe", may_see).is_err() && next(b"\x01\x05", may_see).is_err());
+        }
+        assert_eq!(next(b"\x01\x04", true), Ok(Next::Driver));
+        for asks in [&b"\x01\x04"[..], b"\xfemysql_clear_password\0"] {
+            assert_eq!(next(asks, false).unwrap_err(), SHOWS_PASSWORD);
+        }
+    }
+
+    #[test]
+    fn tls_is_taken_out_of_a_greeting_and_put_into_the_answer() {
+        let mut greeting = packet(0, b"\x0a11.8\0\x01\0\0\0challeng\0\xfe\xff\x08\x02\0\xff\x81");
+        assert!(greeting.take_tls().unwrap());
+        assert!(!greeting.take_tls().unwrap());
+        assert!(packet(0, b"\x0a11.8").take_tls().is_err());
+
+        let mut answer = packet(1, &[[0; REQUEST_BYTES], [7; REQUEST_BYTES]].concat());
+        let request = answer.ask_for_tls().unwrap();
+        assert_eq!(request.0[..6], [32, 0, 0, 1, 0, HAS_TLS]);
+        assert_eq!((request.0.len(), answer.0[5]), (HEAD_BYTES + REQUEST_BYTES, HAS_TLS));
+        assert!(packet(1, b"short").ask_for_tls().is_err());
+    }
+}

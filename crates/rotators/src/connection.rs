@@ -1,0 +1,195 @@
+//! Connections to databases, functions and services, and the authorities for their certificates.
+
+use std::error::Error;
+use std::fmt;
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use http::Uri;
+use rustls::crypto::CryptoProvider;
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, ServerName};
+use rustls::{ClientConfig, RootCertStore, version};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, Join, Take, join};
+use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
+use tokio::net::{TcpStream, lookup_host};
+use tokio::time::timeout;
+use tokio_rustls::TlsConnector;
+
+use crate::config::Invalid;
+use crate::egress::Callees;
+
+/// Time for one connect: name, TCP and TLS.
+pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Addresses of one host that are looked at.
+pub(crate) const ADDRESSES: usize = 8;
+/// The reason why no address was called.
+const NOT_ALLOWED: &str = "nobody may be called at the addresses of this host: they are the link's, a cloud's, those of \
+                           the cluster itself, or not among allow_networks and allow_hosts in [rotation]";
+
+/// The reason why a login is given up where others than the server would see the password.
+pub(crate) const SHOWS_PASSWORD: &str = "the server asks for the password as it is, over a connection on which others \
+                                         may read it: let the server have TLS with a certificate that --rotator-ca \
+                                         verifies, or choose --tls-mode require";
+
+/// Bytes that a database may say in one session, or in one packet of MySQL.
+pub(crate) const ANSWER_BYTES: usize = 1 << 20;
+
+/// A socket that ends after a number of bytes, for drivers that keep everything that comes.
+pub(crate) type Metered = Join<Take<OwnedReadHalf>, OwnedWriteHalf>;
+
+pub(crate) fn metered(socket: TcpStream, bytes: usize) -> Metered {
+    let (reads, writes) = socket.into_split();
+    join(reads.take(bytes as u64), writes)
+}
+
+pub(crate) fn provider() -> Arc<CryptoProvider> {
+    Arc::new(rustls::crypto::aws_lc_rs::default_provider())
+}
+
+/// The authorities of the other side's certificate.
+#[derive(Clone)]
+pub(crate) struct Roots(Arc<[CertificateDer<'static>]>);
+
+impl Roots {
+    /// The authorities in the PEM text, or the system's.
+    pub(crate) fn read(ca: Option<&str>) -> Result<Self, Invalid> {
+        let certificates: Vec<_> = match ca {
+            Some(pem) => {
+                let blocks = types::pem::certificates(pem.as_bytes()).map_err(|_| Invalid::Ca)?.concat();
+                let read: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(blocks.as_bytes()).collect();
+                let read = read.map_err(|_| Invalid::Ca)?;
+                if read.iter().any(|one| RootCertStore::empty().add(one.clone()).is_err()) {
+                    return Err(Invalid::Ca);
+                }
+                read
+            }
+            // A system without any can still call what needs no TLS; everything else fails for its certificate.
+            None => rustls_native_certs::load_native_certs().certs,
+        };
+        Ok(Self(certificates.into()))
+    }
+
+    /// The authorities as rustls takes them, without those that it cannot read.
+    pub(crate) fn store(&self) -> RootCertStore {
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(self.0.iter().cloned());
+        roots
+    }
+
+    /// Returns whether a certificate is one of these authorities' own.
+    pub(crate) fn has(&self, certificate: &CertificateDer<'_>) -> bool {
+        self.0.iter().any(|one| one == certificate)
+    }
+
+    /// TLS 1.2 and 1.3 with these authorities, for those protocols.
+    pub(crate) fn tls(&self, protocols: &[&[u8]]) -> Result<ClientConfig, Invalid> {
+        let builder = ClientConfig::builder_with_provider(provider())
+            .with_protocol_versions(&[&version::TLS13, &version::TLS12])
+            .map_err(|_| Invalid::Ca)?;
+        let mut config = builder.with_root_certificates(self.store()).with_no_client_auth();
+        config.alpn_protocols = protocols.iter().map(|protocol| protocol.to_vec()).collect();
+        Ok(config)
+    }
+}
+
+impl fmt::Debug for Roots {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Roots({})", self.0.len())
+    }
+}
+
+/// The beginning of rustls's message for a certificate that lacks the wanted name.
+const WRONG_NAME: &str = "certificate not valid for name";
+/// The same without the names.
+pub(crate) const WRONG_HOST: &str = "certificate not valid for this host";
+
+/// An error with its causes, each once: some libraries repeat them, some say nothing without them.
+///
+/// No name of a host is in it: that may be known from a secret's value alone.
+pub(crate) fn reason(error: &dyn Error) -> String {
+    let mut text = error.to_string();
+    let mut cause = error.source();
+    while let Some(error) = cause {
+        let said = error.to_string();
+        if !text.contains(&said) {
+            text = format!("{text}: {said}");
+        }
+        cause = error.source();
+    }
+    if let Some(at) = text.find(WRONG_NAME) {
+        text.truncate(at);
+        text.push_str(WRONG_HOST);
+    }
+    text
+}
+
+/// A socket, with TLS or without.
+pub(crate) trait Socket: AsyncRead + AsyncWrite + Send + Unpin {}
+impl<S: AsyncRead + AsyncWrite + Send + Unpin> Socket for S {}
+
+/// Connects to the host of a URL that [`crate::config::parse_url`] has read, over TLS if it says `https`. Only
+/// addresses that `callees` allows are connected to.
+pub(crate) async fn connect(url: &Uri, tls: &Arc<ClientConfig>, callees: &dyn Callees) -> io::Result<Box<dyn Socket>> {
+    let connecting = timeout(CONNECT_TIMEOUT, connect_now(url, tls, callees));
+    connecting.await.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?
+}
+
+async fn connect_now(url: &Uri, tls: &Arc<ClientConfig>, callees: &dyn Callees) -> io::Result<Box<dyn Socket>> {
+    let secure = url.scheme_str() == Some("https");
+    let host = url.host().unwrap_or_default();
+    let host = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
+    let port = url.port_u16().unwrap_or(if secure { 443 } else { 80 });
+    let found: Vec<SocketAddr> = lookup_host((host, port)).await?.take(ADDRESSES).collect();
+    let allowed = callees.allowed(host, found).await;
+    if allowed.is_empty() {
+        return Err(io::Error::new(io::ErrorKind::PermissionDenied, NOT_ALLOWED));
+    }
+    let socket = TcpStream::connect(&allowed[..]).await?;
+    socket.set_nodelay(true)?;
+    if !secure {
+        return Ok(Box::new(socket));
+    }
+    let name =
+        ServerName::try_from(host.to_owned()).map_err(|error| io::Error::new(io::ErrorKind::InvalidInput, error))?;
+    Ok(Box::new(TlsConnector::from(tls.clone()).connect(name, socket).await?))
+}
+
+#[cfg(test)]
+mod tests {
+    use rustls::CertificateError;
+
+    use super::*;
+    use crate::egress::{Anybody, Choosing};
+
+    #[derive(Debug)]
+    struct Nobody;
+
+    impl Callees for Nobody {
+        fn allowed<'a>(&'a self, _: &'a str, _: Vec<SocketAddr>) -> Choosing<'a> {
+            Box::pin(async { Vec::new() })
+        }
+    }
+
+    #[tokio::test]
+    async fn only_an_address_that_was_allowed_is_called() {
+        let server = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}/", server.local_addr().unwrap()).parse().unwrap();
+        let tls = Arc::new(Roots::read(None).unwrap().tls(&[]).unwrap());
+        assert!(connect(&url, &tls, &Anybody).await.is_ok());
+        let Err(refused) = connect(&url, &tls, &Nobody).await else { panic!("it was called") };
+        assert_eq!(refused.kind(), io::ErrorKind::PermissionDenied, "{refused}");
+    }
+
+    #[test]
+    fn a_certificate_of_another_host_names_neither() {
+        let expected = ServerName::try_from("called.example").unwrap().to_owned();
+        let wrong = CertificateError::NotValidForNameContext { expected, presented: vec!["found.example".to_owned()] };
+        let error = io::Error::other(rustls::Error::InvalidCertificate(wrong));
+        assert!(error.to_string().contains("called.example") && error.to_string().contains("found.example"));
+        assert_eq!(reason(&error), "invalid peer certificate: certificate not valid for this host");
+    }
+}

@@ -1,0 +1,156 @@
+//! Secrets whose writers mean harm, and names that would be code if they were not quoted.
+
+use rotation::Step;
+use rotators::{Config, Kind, Reach};
+use serde_json::{Value, json};
+use testkit::Software;
+use testkit::databases::foreign_ca;
+
+use crate::fixture::Served;
+use crate::mock_store::{MASTER_SECRET, STEPS};
+
+/// Names that end a quote of every kind, and go on.
+const NAMES: [&str; 5] = [
+    "a\"; DROP ROLE victim; --",
+    "a'; DROP USER victim; -- ",
+    "a\\'; DROP USER victim; -- ",
+    "a`@`%` $1 %s {} /* ",
+    "Ünï \n TO victim",
+];
+
+async fn names_are_only_names(software: Software) {
+    let served = Served::start(software).await;
+    let rotator = served.rotator();
+    let victim = served.user("victim", false).await;
+    for name in NAMES {
+        // Two users take turns, so it takes two rotations until both were changed.
+        for (name, alternating, rotations) in [(name.to_owned(), false, 1), (format!("{name}2"), true, 2)] {
+            let secret = served.user(&name, alternating).await;
+            for _ in 0..rotations {
+                secret.rotate(&*rotator).await;
+                assert!(served.takes(&secret.current().1).await, "{name:?}");
+            }
+        }
+    }
+    assert!(served.takes(&victim.current().1).await);
+}
+
+#[cfg_attr(not(feature = "real-postgres"), ignore = "needs `cargo xtask test`")]
+#[tokio::test]
+async fn hostile_names_are_only_names_in_postgres() {
+    names_are_only_names(Software::Postgres).await;
+}
+
+#[cfg_attr(not(feature = "real-mariadb"), ignore = "needs `cargo xtask test`")]
+#[tokio::test]
+async fn hostile_names_are_only_names_in_mariadb() {
+    names_are_only_names(Software::MariaDb).await;
+}
+
+#[cfg_attr(not(feature = "real-mongodb"), ignore = "needs `cargo xtask test`")]
+#[tokio::test]
+async fn hostile_names_are_only_names_in_mongodb() {
+    names_are_only_names(Software::MongoDb).await;
+}
+
+fn reach(config: &mut Config) -> &mut Reach {
+    let Kind::BuiltIn { reach, .. } = &mut config.kind else { unreachable!("not a database") };
+    reach
+}
+
+/// Each line is a value that an attacker writes as AWSPENDING, and the text of its refusal.
+async fn nobody_else_is_changed(software: Software) {
+    let served = Served::start(software).await;
+    let rotator = served.rotator_with(|config| reach(config).users = vec!["app*".to_owned(), "victim".to_owned()]);
+    let victim = served.user("victim", false).await;
+    let secret = served.user("app", false).await;
+    let turns = served.user("app_turns", true).await;
+    let attempts = [
+        (&secret, json!({"username": "victim"}), "do not name the same server and user"),
+        (&turns, json!({"username": "victim"}), "do not name the same server and user"),
+        (&secret, json!({"username": "root"}), "may not change the user"),
+        (&secret, json!({"host": "169.254.169.254"}), "may not connect"),
+        (&secret, json!({"host": "localhost.example"}), "host"),
+        (&secret, json!({"username": "app\u{0}"}), "zero byte"),
+        (&secret, json!({"port": "all"}), "port"),
+        (&secret, json!({"engine": "oracle"}), "engine"),
+        (&turns, json!({"username": "app_turns_clone", "masterarn": format!("{MASTER_SECRET}x")}), "may not use"),
+        (&secret, json!({"username": "app".repeat(100)}), "too long"),
+    ];
+    for (number, (secret, change, said)) in (2..).zip(attempts) {
+        let mut value = secret.current().1;
+        value["password"] = "chosen by somebody else".into();
+        value.as_object_mut().unwrap().extend(change.as_object().unwrap().clone());
+        secret.put(number, value);
+        let failure = secret.rotation(number).step(&*rotator, Step::SetSecret).await.unwrap_err();
+        assert!(failure.message.contains(said), "{change}: {failure}");
+        assert!(!failure.message.contains("chosen by"), "{failure}");
+        // The value's other members are not shown either to a caller who may see the progress of its rotation.
+        let written = change.as_object().unwrap().values().filter_map(Value::as_str);
+        let mut written = written.filter(|text| text.len() > 4 && !said.contains(text));
+        assert!(written.all(|text| !failure.message.contains(text)), "{change}: {failure}");
+    }
+    for value in [victim.current().1, secret.current().1, turns.current().1] {
+        assert!(served.takes(&value).await, "somebody was changed: {}", value["username"]);
+    }
+}
+
+#[cfg_attr(not(feature = "real-postgres"), ignore = "needs `cargo xtask test`")]
+#[tokio::test]
+async fn a_chosen_pending_value_changes_nobody_else_in_postgres() {
+    nobody_else_is_changed(Software::Postgres).await;
+}
+
+#[cfg_attr(not(feature = "real-mariadb"), ignore = "needs `cargo xtask test`")]
+#[tokio::test]
+async fn a_chosen_pending_value_changes_nobody_else_in_mariadb() {
+    nobody_else_is_changed(Software::MariaDb).await;
+}
+
+#[cfg_attr(not(feature = "real-mongodb"), ignore = "needs `cargo xtask test`")]
+#[tokio::test]
+async fn a_chosen_pending_value_changes_nobody_else_in_mongodb() {
+    nobody_else_is_changed(Software::MongoDb).await;
+}
+
+async fn certificates_are_checked(software: Software) {
+    let served = Served::start(software).await;
+    let secret = served.user("app", false).await;
+    secret.rotate(&*served.rotator()).await;
+
+    // An administrator who names authorities wants certificates to be verified, also when the secret says otherwise.
+    let other_ca = served.rotator_with(|config| config.ca = Some(foreign_ca().unwrap()));
+    let mut value: Value = secret.current().1;
+    value["ssl"] = false.into();
+    secret.put(2, value);
+    for step in [Step::SetSecret, Step::TestSecret] {
+        let failure = secret.rotation(2).step(&*other_ca, step).await.unwrap_err();
+        assert!(failure.message.to_lowercase().contains("certificate"), "{failure}");
+    }
+
+    // Without any, the secret decides: nothing said is TLS where it can be had, as AWS's functions do it.
+    let system = served.rotator_with(|config| config.ca = None);
+    secret.rotate(&*system).await;
+    let mut value: Value = secret.current().1;
+    value["ssl"] = "true".into();
+    secret.put(9, value);
+    secret.rotation(9).step(&*system, STEPS[2]).await.unwrap_err();
+}
+
+#[cfg_attr(not(feature = "real-postgres"), ignore = "needs `cargo xtask test`")]
+#[tokio::test]
+async fn the_certificate_of_postgres_is_checked() {
+    certificates_are_checked(Software::Postgres).await;
+}
+
+#[cfg_attr(not(feature = "real-mariadb"), ignore = "needs `cargo xtask test`")]
+#[tokio::test]
+async fn the_certificate_of_mariadb_is_checked() {
+    certificates_are_checked(Software::MariaDb).await;
+}
+
+#[cfg_attr(not(feature = "real-mongodb"), ignore = "needs `cargo xtask test`")]
+#[tokio::test]
+async fn the_certificate_of_mongodb_is_checked() {
+    certificates_are_checked(Software::MongoDb).await;
+}

@@ -1,0 +1,61 @@
+//! A leader that is paused right before its statement, and wakes when others have gone on without it.
+
+use rotation::Step;
+use testkit::{PATIENCE, Software, until_async};
+
+use crate::fixture::Served;
+
+async fn a_late_statement_changes_nothing(software: Software) {
+    let served = Served::start(software).await;
+    let rotator = served.rotator();
+    let mut sleepers = Vec::new();
+    for (name, alternating) in [("single", false), ("turns", true)] {
+        let secret = served.user(name, alternating).await;
+        let (goes_on, late) = secret.paused(&rotator).await;
+        sleepers.push((secret, goes_on, late));
+    }
+
+    // After this time the relay lets nothing pass to MongoDB, and the other databases end the sessions. The next leader
+    // waits even longer.
+    tokio::time::sleep(rotators::SESSION_IDLE_LIMIT).await;
+    let ended = until_async("the end of the idle sessions", PATIENCE, async || {
+        Ok((served.server.idle_sessions().await? == 0).then_some(()))
+    });
+    ended.await.unwrap();
+    for (secret, goes_on, late) in sleepers {
+        let next = secret.rotation(2);
+        for step in [Step::SetSecret, Step::TestSecret, Step::FinishSecret] {
+            next.step(&*rotator, step).await.unwrap();
+        }
+        secret.rotate(&*rotator).await;
+        secret.rotate(&*rotator).await;
+
+        goes_on.add_permits(1_000);
+        late.await.unwrap().unwrap_err();
+        assert!(served.takes(&secret.current().1).await, "the late statement has locked the application out");
+    }
+}
+
+#[cfg_attr(not(feature = "real-postgres"), ignore = "needs `cargo xtask test`")]
+#[tokio::test]
+async fn a_leader_that_wakes_late_locks_nobody_out_of_postgres() {
+    a_late_statement_changes_nothing(Software::Postgres).await;
+}
+
+#[cfg_attr(not(feature = "real-mariadb"), ignore = "needs `cargo xtask test`")]
+#[tokio::test]
+async fn a_leader_that_wakes_late_locks_nobody_out_of_mariadb() {
+    a_late_statement_changes_nothing(Software::MariaDb).await;
+}
+
+#[cfg_attr(not(feature = "real-mysql"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_that_wakes_late_locks_nobody_out_of_mysql() {
+    a_late_statement_changes_nothing(Software::MySql).await;
+}
+
+#[cfg_attr(not(feature = "real-mongodb"), ignore = "needs `cargo xtask test`")]
+#[tokio::test]
+async fn a_leader_that_wakes_late_locks_nobody_out_of_mongodb() {
+    a_late_statement_changes_nothing(Software::MongoDb).await;
+}

@@ -1,0 +1,54 @@
+//! Processes of rotators that behave badly: each costs one try of a step.
+
+use std::time::Duration;
+
+use rotation::Step;
+use rotators::{Config, Database, Helper, Kind, Reach};
+use serde_json::json;
+use tokio::task::JoinSet;
+
+use crate::mock_store::Secret;
+
+async fn said_by(script: &str, timeout: Duration) -> String {
+    let reach = Reach { hosts: vec!["db".to_owned()], users: vec!["*".to_owned()], ..Reach::default() };
+    let kind = Kind::BuiltIn { database: Database::Postgres, reach, tls_mode: None };
+    let config = Config { kind, ca: None, timeout, at_once: 1 };
+    let helper = Helper { program: "/bin/sh".into(), arguments: vec!["-c".into(), script.into()] };
+    let value = json!({"engine": "postgres", "host": "db", "username": "app", "password": "hunter2"});
+    let secret = Secret::new(value.clone(), json!(null));
+    let rotator = rotators::rotator(&config, Some(&helper)).unwrap();
+    let failure = secret.rotation(2).step(&*rotator, Step::TestSecret).await.unwrap_err().message;
+    assert_eq!(secret.current(), (1, value));
+    failure
+}
+
+#[tokio::test]
+async fn a_process_that_ends_hangs_or_talks_nonsense_fails_its_step() {
+    let long = Duration::from_secs(60);
+    let mut trials = JoinSet::new();
+    for (script, timeout, said) in [
+        ("exit 3", long, "has crashed: exit status: 3"),
+        ("kill -9 $$", long, "has crashed: signal: 9"),
+        ("exec sleep 1000", Duration::from_secs(1), "no end after 1 seconds"),
+        ("printf '\\001\\000\\000\\000\\377'; exec sleep 1000", long, "gives no answer"),
+        ("printf '\\377\\377\\377\\377'; exec sleep 1000", long, "gives no answer: a frame of 4294967295 bytes"),
+    ] {
+        trials.spawn(async move {
+            let failure = said_by(script, timeout).await;
+            assert!(failure.contains(said), "{script}: {failure}");
+        });
+    }
+    trials.join_all().await;
+}
+
+#[tokio::test]
+async fn a_program_that_is_not_there_fails_the_step() {
+    let reach = Reach { hosts: vec!["db".to_owned()], users: vec!["*".to_owned()], ..Reach::default() };
+    let kind = Kind::BuiltIn { database: Database::Postgres, reach, tls_mode: None };
+    let config = Config { kind, ca: None, timeout: Duration::from_secs(60), at_once: 1 };
+    let helper = Helper { program: "/nowhere".into(), arguments: Vec::new() };
+    let rotator = rotators::rotator(&config, Some(&helper)).unwrap();
+    let secret = Secret::new(json!({}), json!(null));
+    let failure = secret.rotation(2).step(&*rotator, Step::TestSecret).await.unwrap_err().message;
+    assert!(failure.contains("does not start"), "{failure}");
+}

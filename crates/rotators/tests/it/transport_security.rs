@@ -1,0 +1,374 @@
+//! Passwords on connections that others can read, or that end at the wrong server.
+
+use std::sync::{Arc, Mutex};
+
+use rcgen::{CertificateParams, KeyPair};
+use rotation::{Failure, Step};
+use rotators::{Config, Database, Kind, Reach};
+use rustls::ServerConfig;
+use rustls::pki_types::PrivatePkcs8KeyDer;
+use serde_json::{Value, json};
+use testkit::Software;
+use testkit::databases::{MASTER_PASSWORD, foreign_ca};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
+use tokio_rustls::TlsAcceptor;
+use types::TlsMode;
+
+use crate::fixture::{Served, helper};
+use crate::mock_store::{STEPS, Secret};
+
+const USER: &str = "canary-user";
+const PASSWORD: &str = "canary-password";
+const SHOWN: &str = "the server asks for the password as it is";
+
+/// All that was said to a server, of all connections.
+#[derive(Clone, Debug, Default)]
+struct Wire(Arc<Mutex<Vec<u8>>>);
+
+impl Wire {
+    fn hear(&self, said: &[u8]) {
+        self.0.lock().unwrap().extend_from_slice(said);
+    }
+
+    fn has(&self, text: &str) -> bool {
+        self.0.lock().unwrap().windows(text.len()).any(|window| window == text.as_bytes())
+    }
+}
+
+/// The kind of a mock server.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Mock {
+    /// PostgreSQL without TLS, which asks for the password as it is.
+    Postgres,
+    /// The same with TLS, by a certificate of no known authority.
+    PostgresWithTls,
+    /// PostgreSQL that says it has TLS, and breaks off when that begins.
+    PostgresBrokenTls,
+    /// MySQL without TLS, whose `caching_sha2_password` wants to be told the password.
+    MySqlSha2,
+    /// MySQL without TLS, which wants `mysql_clear_password`.
+    MySqlClear,
+    /// MongoDB that begins TLS, and breaks off.
+    MongoDbBrokenTls,
+}
+
+fn packet(number: u8, body: &[u8]) -> Vec<u8> {
+    [&[u8::try_from(body.len()).unwrap(), 0, 0, number], body].concat()
+}
+
+impl Mock {
+    async fn start(self) -> (u16, Wire) {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let (port, wire) = (listener.local_addr().unwrap().port(), Wire::default());
+        let heard = wire.clone();
+        let acceptor = acceptor();
+        tokio::spawn(async move {
+            while let Ok((socket, _)) = listener.accept().await {
+                let (heard, acceptor) = (heard.clone(), acceptor.clone());
+                tokio::spawn(async move { self.serve(socket, &heard, &acceptor).await });
+            }
+        });
+        (port, wire)
+    }
+
+    async fn serve(self, mut socket: TcpStream, wire: &Wire, acceptor: &TlsAcceptor) -> std::io::Result<()> {
+        match self {
+            Self::Postgres | Self::PostgresWithTls | Self::PostgresBrokenTls => {
+                let mut first = [0; 8];
+                socket.read_exact(&mut first).await?;
+                let asks_for_tls = first[4..] == 80_877_103_u32.to_be_bytes();
+                if asks_for_tls && self == Self::PostgresWithTls {
+                    socket.write_all(b"S").await?;
+                    return ask_for_cleartext(acceptor.accept(socket).await?, wire).await;
+                }
+                if asks_for_tls && self == Self::PostgresBrokenTls {
+                    return socket.write_all(b"S").await;
+                }
+                if asks_for_tls {
+                    socket.write_all(b"N").await?;
+                }
+                ask_for_cleartext(socket, wire).await
+            }
+            Self::MySqlSha2 | Self::MySqlClear => {
+                let mut greeting = b"\x0a8.4.0\0\x01\0\0\0challeng\0".to_vec();
+                // CLIENT_PROTOCOL_41, SECURE_CONNECTION and PLUGIN_AUTH, and no CLIENT_SSL.
+                greeting.extend_from_slice(b"\x01\x82\x2d\x02\0\x08\0\x15");
+                greeting.extend_from_slice(&[0; 10]);
+                greeting.extend_from_slice(b"e-of-twelve.\0caching_sha2_password\0");
+                socket.write_all(&packet(0, &greeting)).await?;
+                let mut answer = [0; 1_024];
+                let length = socket.read(&mut answer).await?;
+                wire.hear(&answer[..length]);
+                let asks: &[u8] = if self == Self::MySqlSha2 { b"\x01\x04" } else { b"\xfemysql_clear_password\0" };
+                socket.write_all(&packet(2, asks)).await?;
+                // A driver that asks for a key to encrypt the password with gets none, and is heard.
+                listen(socket, wire).await
+            }
+            Self::MongoDbBrokenTls => {
+                let mut first = [0; 1];
+                socket.read_exact(&mut first).await?;
+                wire.hear(&first);
+                // An alert: "internal error".
+                socket.write_all(b"\x15\x03\x03\0\x02\x02\x50").await
+            }
+        }
+    }
+}
+
+async fn ask_for_cleartext(mut socket: impl AsyncRead + AsyncWrite + Unpin, wire: &Wire) -> std::io::Result<()> {
+    let mut startup = [0; 1_024];
+    let length = socket.read(&mut startup).await?;
+    wire.hear(&startup[..length]);
+    socket.write_all(b"R\0\0\0\x08\0\0\0\x03").await?;
+    socket.flush().await?;
+    listen(socket, wire).await
+}
+
+/// Hears all that a client says. A server that was told the password hangs up: the client would wait for its answer.
+async fn listen(mut socket: impl AsyncRead + Unpin, wire: &Wire) -> std::io::Result<()> {
+    let mut said = Vec::new();
+    while !wire.has(PASSWORD) && socket.read_buf(&mut said).await? > 0 {
+        wire.hear(&said);
+        said.clear();
+    }
+    Ok(())
+}
+
+fn acceptor() -> TlsAcceptor {
+    let key = KeyPair::generate().unwrap();
+    let certificate = CertificateParams::new(["db".to_owned()]).unwrap().self_signed(&key).unwrap();
+    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
+    let config = ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions().unwrap();
+    let key = PrivatePkcs8KeyDer::from(key.serialize_der());
+    let config = config.with_no_client_auth().with_single_cert(vec![certificate.der().clone()], key.into()).unwrap();
+    TlsAcceptor::from(Arc::new(config))
+}
+
+/// Has a rotator try the secret of such a server.
+async fn try_out(mock: Mock, mode: Option<TlsMode>, members: &Value) -> (Result<(), Failure>, Wire) {
+    let (port, wire) = mock.start().await;
+    let (database, engine) = match mock {
+        Mock::Postgres | Mock::PostgresWithTls | Mock::PostgresBrokenTls => (Database::Postgres, "postgres"),
+        Mock::MySqlSha2 | Mock::MySqlClear => (Database::MySql, "mysql"),
+        Mock::MongoDbBrokenTls => (Database::MongoDb, "mongo"),
+    };
+    let reach = Reach { cidrs: vec!["127.0.0.1".to_owned()], users: vec!["*".to_owned()], ..Reach::default() };
+    let config = Config {
+        kind: Kind::BuiltIn { database, reach, tls_mode: mode },
+        ca: None,
+        timeout: std::time::Duration::from_secs(60),
+        at_once: 1,
+    };
+    let mut value =
+        json!({"engine": engine, "host": "127.0.0.1", "port": port, "username": USER, "password": PASSWORD});
+    value.as_object_mut().unwrap().extend(members.as_object().unwrap().clone());
+    let secret = Secret::new(value, Value::Null);
+    let rotator = rotators::rotator(&config, Some(&helper())).unwrap();
+    // Version 1 is what is tried.
+    (secret.rotation(1).step(&*rotator, Step::TestSecret).await, wire)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_server_without_tls_is_told_no_password() {
+    for mock in [Mock::Postgres, Mock::MySqlSha2, Mock::MySqlClear] {
+        for (mode, members) in [
+            (None, json!({})),
+            (None, json!({"ssl": false})),
+            (None, json!({"sslmode": "prefer"})),
+            (Some(TlsMode::Disable), json!({})),
+        ] {
+            let (tried, wire) = try_out(mock, mode, &members).await;
+            let failure = tried.unwrap_err().message;
+            assert!(failure.contains(SHOWN) && failure.contains("--tls-mode"), "{mock:?} {members}: {failure}");
+            assert!(wire.has(USER) && !wire.has(PASSWORD), "{mock:?} {members}");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_server_without_tls_is_not_logged_in_to_where_that_is_demanded() {
+    for mock in [Mock::Postgres, Mock::MySqlSha2] {
+        for (mode, members) in [
+            (Some(TlsMode::Require), json!({"ssl": false})),
+            (None, json!({"sslmode": "require"})),
+            (None, json!({"ssl": true, "sslmode": "disable"})),
+        ] {
+            let (tried, wire) = try_out(mock, mode, &members).await;
+            assert!(tried.unwrap_err().message.contains("TLS"), "{mock:?} {members}");
+            assert!(!wire.has(USER), "{mock:?} {members}");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn nothing_goes_on_without_tls_after_tls_has_failed() {
+    for mock in [Mock::PostgresBrokenTls, Mock::MongoDbBrokenTls] {
+        let (tried, wire) = try_out(mock, None, &json!({})).await;
+        tried.unwrap_err();
+        // No connection, not even the second, has named the user.
+        assert!(!wire.has(USER), "{mock:?}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_server_that_nobody_vouches_for_is_told_no_password_unless_somebody_has_chosen_so() {
+    let (tried, wire) = try_out(Mock::PostgresWithTls, None, &json!({})).await;
+    let failure = tried.unwrap_err().message;
+    assert!(failure.contains(SHOWN), "{failure}");
+    assert!(wire.has(USER) && !wire.has(PASSWORD));
+
+    for mode in [TlsMode::VerifyCa, TlsMode::VerifyFull] {
+        let (tried, wire) = try_out(Mock::PostgresWithTls, Some(mode), &json!({})).await;
+        let failure = tried.unwrap_err().message;
+        assert!(failure.contains("certificate") && failure.contains("--rotator-ca"), "{failure}");
+        assert!(!wire.has(USER));
+    }
+
+    let (_, wire) = try_out(Mock::PostgresWithTls, None, &json!({"sslmode": "require"})).await;
+    assert!(wire.has(PASSWORD));
+}
+
+#[tokio::test]
+async fn a_mode_that_is_none_is_refused_by_its_name() {
+    let (tried, _) = try_out(Mock::Postgres, None, &json!({"sslmode": "verify_full"})).await;
+    let failure = tried.unwrap_err().message;
+    assert!(failure.contains("\"sslmode\"") && failure.contains("verify-full"), "{failure}");
+}
+
+/// A way to a real server on which there is no TLS, with what was said there.
+async fn without_tls(software: Software, port: u16) -> (u16, Wire) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let (own, wire) = (listener.local_addr().unwrap().port(), Wire::default());
+    let heard = wire.clone();
+    tokio::spawn(async move {
+        while let Ok((client, _)) = listener.accept().await {
+            let heard = heard.clone();
+            tokio::spawn(async move { pass_plain(software, client, port, &heard).await });
+        }
+    });
+    (own, wire)
+}
+
+async fn pass_plain(software: Software, mut client: TcpStream, port: u16, wire: &Wire) -> std::io::Result<()> {
+    let mut server = TcpStream::connect(("127.0.0.1", port)).await?;
+    match software {
+        Software::Postgres => {
+            client.read_exact(&mut [0; 8]).await?;
+            client.write_all(b"N").await?;
+        }
+        Software::MariaDb | Software::MySql => {
+            let mut greeting = vec![0; 1_024];
+            let length = server.read(&mut greeting).await?;
+            let version = greeting[4..].iter().position(|byte| *byte == 0).unwrap();
+            greeting[4 + version + 15] &= !0x08;
+            client.write_all(&greeting[..length]).await?;
+        }
+        // A server without TLS closes the connection.
+        Software::MongoDb => {
+            let mut first = [0; 1];
+            client.peek(&mut first).await?;
+            if first[0] == 0x16 {
+                return Ok(());
+            }
+        }
+    }
+    let (mut from_client, mut to_client) = client.into_split();
+    let (mut from_server, mut to_server) = server.into_split();
+    let there = async {
+        let mut said = Vec::new();
+        while from_client.read_buf(&mut said).await? > 0 {
+            wire.hear(&said);
+            to_server.write_all(&said).await?;
+            said.clear();
+        }
+        Ok::<_, std::io::Error>(())
+    };
+    tokio::select! {
+        ended = there => ended,
+        ended = tokio::io::copy(&mut from_server, &mut to_client) => ended.map(drop),
+    }
+}
+
+/// A database without TLS still rotates, and no listener sees a password.
+async fn rotates_without_showing(software: Software) {
+    let served = Served::start(software).await;
+    let rotator = served.rotator_with(|config| config.ca = None);
+    let (port, wire) = without_tls(software, served.server.port()).await;
+    for (name, alternating) in [("single", false), ("turns", true)] {
+        let mut secret = served.user(name, alternating).await;
+        secret.move_to(port);
+        for _ in 0..2 {
+            let version = secret.rotate(&*rotator).await;
+            let value = secret.value(version);
+            assert!(served.takes(&value).await, "{name}");
+            assert!(wire.has(name) && !wire.has(value["password"].as_str().unwrap()), "{name}: a password was read");
+        }
+    }
+    assert!(!wire.has(MASTER_PASSWORD) && !wire.has("the first"));
+}
+
+#[cfg_attr(not(feature = "real-postgres"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn postgres_without_tls_is_rotated_and_shows_no_password() {
+    rotates_without_showing(Software::Postgres).await;
+}
+
+#[cfg_attr(not(feature = "real-mariadb"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn mariadb_without_tls_is_rotated_and_shows_no_password() {
+    rotates_without_showing(Software::MariaDb).await;
+}
+
+#[cfg_attr(not(feature = "real-mongodb"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn mongodb_without_tls_is_rotated_and_shows_no_password() {
+    rotates_without_showing(Software::MongoDb).await;
+}
+
+/// Each mode against a server whose certificate is of an authority of its own, and for 127.0.0.1.
+async fn modes_hold(software: Software) {
+    let served = Served::start(software).await;
+    let (own, other) = (served.server.ca().to_owned(), foreign_ca().unwrap());
+    let secret = served.user("app", false).await;
+    for (ca, mode, host, is_let_in) in [
+        (None, TlsMode::Require, "127.0.0.1", true),
+        (None, TlsMode::VerifyCa, "127.0.0.1", false),
+        (Some(&other), TlsMode::Require, "127.0.0.1", false),
+        (Some(&other), TlsMode::Prefer, "127.0.0.1", false),
+        (Some(&own), TlsMode::VerifyFull, "127.0.0.1", true),
+        (Some(&own), TlsMode::VerifyFull, "localhost", false),
+        (Some(&own), TlsMode::VerifyCa, "localhost", true),
+    ] {
+        let rotator = served.rotator_with(|config| {
+            config.ca = ca.cloned();
+            let Kind::BuiltIn { tls_mode, .. } = &mut config.kind else { unreachable!("not a database") };
+            *tls_mode = Some(mode);
+        });
+        let mut value = secret.value(1);
+        value["host"] = host.into();
+        // The secret cannot ask for less than its rotator.
+        value["sslmode"] = "disable".into();
+        secret.put(2, value);
+        let tried = secret.rotation(2).step(&*rotator, STEPS[2]).await;
+        assert_eq!(tried.is_ok(), is_let_in, "{mode} at {host}: {tried:?}");
+    }
+}
+
+#[cfg_attr(not(feature = "real-postgres"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn each_mode_of_tls_holds_in_postgres() {
+    modes_hold(Software::Postgres).await;
+}
+
+#[cfg_attr(not(feature = "real-mariadb"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn each_mode_of_tls_holds_in_mariadb() {
+    modes_hold(Software::MariaDb).await;
+}
+
+#[cfg_attr(not(feature = "real-mongodb"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn each_mode_of_tls_holds_in_mongodb() {
+    modes_hold(Software::MongoDb).await;
+}

@@ -1,0 +1,97 @@
+//! Topic policies, and the decisions that they make about alarms.
+//!
+//! `apply` never evaluates a policy: that could be slow, and two releases could disagree. The proposer of an alarm's
+//! new state evaluates the policies of its topics and attaches the results. If one of those topics has changed by the
+//! time the command is applied, the result is a Conflict and the proposer decides again.
+
+use std::sync::Arc;
+
+use types::{AccountId, ApiError, Namespace};
+
+use super::{
+    Alarm, AlarmChange, AlarmEdit, AlarmEventKind, AlarmState, EditAlarms, Monitoring, PutTopic, SINCE, Topic,
+    TopicTerms,
+};
+use crate::cluster::level::Level;
+use crate::iam::Document;
+use crate::state::State;
+
+/// The level that introduced topic policies.
+const POLICIES_SINCE: Level = Level(3);
+
+/// The decision of a topic's policy on the message of an alarm.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PublishDecision {
+    /// The topic's ARN.
+    pub topic_arn: Arc<str>,
+    /// The [`Topic::changed_at`] on which the decision was made.
+    pub decided_on: u64,
+    /// True if the alarm may publish.
+    pub is_allowed: bool,
+}
+
+impl State {
+    /// Binds the principals that a new topic policy names to their current IDs.
+    ///
+    /// # Errors
+    /// MalformedPolicyDocument if a user or role of the account does not exist.
+    pub fn topic_policy_document(&self, account: AccountId, text: Arc<str>) -> Result<Document, ApiError> {
+        self.resource_document(account, text)
+    }
+
+    /// Records in an alarm's history that the policy of a topic rejected its message.
+    pub(super) fn note_denied_action(&mut self, alarm: &Alarm, topic_arn: &str) {
+        let summary =
+            format!("Failed to execute action {topic_arn}: the topic policy does not allow this alarm to publish");
+        // A topic's ARN needs no escaping in JSON.
+        let at = self.time.as_millis();
+        let data =
+            format!(r#"{{"actionState":"Failed","stateUpdateTimestamp":{at},"notificationResource":"{topic_arn}"}}"#);
+        self.note_event(alarm, AlarmEventKind::Action, summary, data.into());
+    }
+}
+
+impl Monitoring {
+    /// Returns the topic with this ARN if it belongs to the account and region.
+    pub fn topic_by_arn(&self, home: &Namespace, arn: &str) -> Option<&Arc<Topic>> {
+        self.topic(home, arn.strip_prefix(&Topic::arn_of(home, ""))?)
+    }
+
+    /// Returns the topics with a policy to which an alarm publishes when it enters the state `next`.
+    pub fn topics_to_authorize(&self, alarm: &Alarm, next: AlarmState) -> Vec<&Arc<Topic>> {
+        let publishes = alarm.terms.actions_enabled && alarm.status.value != next;
+        let actions = alarm.terms.actions(next).iter().filter(|_| publishes);
+        let topics = actions.filter_map(|arn| self.topic_by_arn(&alarm.home, arn));
+        topics.filter(|topic| topic.terms.policy.is_some()).collect()
+    }
+
+    /// Returns whether an edit carries a decision on the current version of each policy that applies to it.
+    pub(super) fn has_current_decisions(&self, home: &Namespace, edit: &AlarmEdit) -> bool {
+        let (AlarmChange::SetState(new), Some(alarm)) = (&edit.change, self.alarm(home, &edit.name)) else {
+            return true;
+        };
+        let current = self.topics_to_authorize(alarm, new.value).into_iter().map(|it| (it.arn(), it.changed_at));
+        current.eq(new.decisions.iter().map(|decision| (decision.topic_arn.to_string(), decision.decided_on)))
+    }
+}
+
+impl TopicTerms {
+    pub(super) fn level(&self) -> Level {
+        let own = if self.policy.is_some() { POLICIES_SINCE } else { SINCE };
+        self.subscriptions.iter().map(super::Subscription::level).fold(own, Level::max)
+    }
+}
+
+impl PutTopic {
+    pub(crate) fn level(&self) -> Level {
+        self.terms.as_ref().map_or(SINCE, TopicTerms::level)
+    }
+}
+
+impl EditAlarms {
+    pub(crate) fn level(&self) -> Level {
+        let has_decisions =
+            |edit: &AlarmEdit| matches!(&edit.change, AlarmChange::SetState(new) if !new.decisions.is_empty());
+        if self.edits.iter().any(has_decisions) { POLICIES_SINCE } else { SINCE }
+    }
+}

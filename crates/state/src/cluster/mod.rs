@@ -1,0 +1,10 @@
+//! Cluster-wide state: the level, quotas, keyring, certificates, node boots, backup schedule and audit trail anchors.
+
+pub(crate) mod audit_anchors;
+pub(crate) mod backup_schedule;
+pub(crate) mod boots;
+pub(crate) mod certificate_authority;
+pub(crate) mod certificates;
+pub(crate) mod keyring;
+pub(crate) mod level;
+pub(crate) mod quotas;

@@ -1,0 +1,78 @@
+//! The purge of a closed account, in steps of bounded size.
+//!
+//! Every kind of record that belongs to an account has to be removed here.
+
+use std::sync::Arc;
+
+use types::{AccountId, Namespace, Region, Timestamp, limits};
+
+use super::{Account, AccountState, PurgeAccount};
+use crate::outcome::Applied;
+use crate::secrets::secret::SecretUid;
+use crate::state::State;
+
+impl State {
+    /// Accounts whose data is to be removed: those whose windows end at that moment or before, and those of which a
+    /// part is already gone.
+    pub fn accounts_due(&self, at: Timestamp) -> impl Iterator<Item = AccountId> {
+        let is_due = move |account: &&Arc<Account>| match account.state {
+            AccountState::Closed { ends } => ends <= at,
+            AccountState::Purging => true,
+            AccountState::Open | AccountState::Purged => false,
+        };
+        self.accounts.values().filter(is_due).map(|account| account.id)
+    }
+
+    /// Takes from an account whose window has ended; the last step leaves its id alone.
+    ///
+    /// As with deleted secrets, the leader that appended the command and the quorum behind `not_after` must both hold
+    /// that the window has ended.
+    pub(crate) fn purge_account(&mut self, index: u64, command: &PurgeAccount) -> Applied {
+        let now = self.stamped.min(command.not_after);
+        let Some(account) = self.accounts.get(&command.account).cloned() else { return Applied::Purged };
+        let has_ended = match account.state {
+            AccountState::Closed { ends } => ends <= now,
+            AccountState::Purging => true,
+            AccountState::Open | AccountState::Purged => false,
+        };
+        if !has_ended || self.is_held() {
+            return Applied::Purged;
+        }
+        let mut room = limits::PURGED_PER_COMMAND;
+        room -= self.purge_secrets_of(account.id, room);
+        room -= self.destroy_keys_of(index, account.id, room);
+        room -= self.purge_identities_of(account.id, room);
+        room -= self.purge_monitoring_of(account.id, room);
+        room -= self.purge_passwords_of(account.id, room);
+        let state = if room > 0 { AccountState::Purged } else { AccountState::Purging };
+        if state == AccountState::Purged {
+            self.purge_root_of(account.id);
+            self.purge_rotators_of(account.id);
+            self.forget_gone_of(account.id);
+        }
+        let next = Account { state, changed_at: index, ..account.as_ref().clone() };
+        self.accounts.put(next);
+        Applied::Purged
+    }
+
+    /// Removes secrets of an account with their replicas, and says how many.
+    fn purge_secrets_of(&mut self, account: AccountId, at_most: usize) -> usize {
+        // No region's name comes before a hyphen.
+        let first = Region::parse("-").map(|region| Namespace { account, region });
+        let behind = first.into_iter().flat_map(|first| self.namespaces.range(first..));
+        let there = behind.take_while(|(namespace, _)| namespace.account == account);
+        // A replica goes with its primary, which is in another region of the same account.
+        let found = there.flat_map(|(_, index)| index.by_creation.iter()).take(at_most);
+        let mut primaries: Vec<SecretUid> = found.map(|uid| self.primary_of(*uid)).collect();
+        let count = primaries.len();
+        primaries.sort_unstable();
+        primaries.dedup();
+        for secret in primaries {
+            self.drop_replicas_of(secret);
+            if let Some(secret) = self.secrets.get(&secret).cloned() {
+                self.purge(&secret);
+            }
+        }
+        count
+    }
+}

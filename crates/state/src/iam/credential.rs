@@ -1,0 +1,276 @@
+//! The credential model: every kind of credential, what it can be derived from, and what revokes it.
+//!
+//! *Stored* credentials are records of the state. *Derived* credentials are sealed tokens that no node stores; each
+//! names its [`Parent`]s, and is valid only while [`State::is_unrevoked`] holds for all of them.
+//!
+//! Every match in this module is exhaustive, so a new kind does not compile until it says how it is revoked, and what
+//! a restore and a downgrade do with it. `tests/it/credentials.rs` generates its cases from [`CredentialKind::ALL`]
+//! and [`Revocation::ALL`], and checks a running cluster against [`Revocation::revokes`].
+//!
+//! # Credentials that outlive their parent
+//! As on AWS, an STS session outlives the access key, MFA device, identity provider or session that it was requested
+//! with. Programs rely on that when they rotate keys. Only a client certificate, which AWS does not have, takes its STS
+//! sessions with it. Console links and sessions never outlive the credential that was presented at sign-in.
+
+use std::sync::Arc;
+
+use types::{AccessKeyId, Timestamp, UniqueId};
+
+use crate::cluster::level::Level;
+use crate::iam::CertificateName;
+use crate::state::State;
+
+/// Declares an enum together with the list of its variants, so that the list cannot miss one.
+macro_rules! listed_enum {
+    ($(#[$doc:meta])* $name:ident { $($(#[$variant_doc:meta])* $variant:ident,)+ }) => {
+        $(#[$doc])*
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub enum $name {
+            $($(#[$variant_doc])* $variant,)+
+        }
+
+        impl $name {
+            /// All variants.
+            pub const ALL: &[Self] = &[$(Self::$variant),+];
+        }
+    };
+}
+
+listed_enum! {
+    /// A kind of credential.
+    CredentialKind {
+        /// A long-term access key.
+        AccessKey,
+        /// A console password.
+        Password,
+        /// A client certificate whose name is bound to a principal.
+        Certificate,
+        /// The codes of an MFA device.
+        MfaDevice,
+        /// A token from a registered OpenID Connect provider.
+        WebIdentityToken,
+        /// The result of `GetSessionToken`.
+        UserSession,
+        /// The result of `AssumeRole`.
+        RoleSession,
+        /// The result of `AssumeRoleWithWebIdentity`.
+        WebIdentitySession,
+        /// A single-use sign-in link.
+        ConsoleLink,
+        /// A console cookie.
+        ConsoleSession,
+        /// A console cookie after a role switch.
+        SwitchedRole,
+    }
+}
+
+listed_enum! {
+    /// A way to revoke credentials.
+    Revocation {
+        /// `UpdateAccessKey` with the status `Inactive`.
+        DeactivateAccessKey,
+        /// `DeleteAccessKey`.
+        DeleteAccessKey,
+        /// `ChangePassword` or `UpdateLoginProfile`.
+        ChangePassword,
+        /// `DeleteLoginProfile`.
+        DeletePassword,
+        /// `UnbindCertificate`.
+        UnbindCertificate,
+        /// `DeactivateMFADevice`.
+        DeactivateMfaDevice,
+        /// `RemoveClientIDFromOpenIDConnectProvider`.
+        RemoveClientId,
+        /// `DeleteOpenIDConnectProvider`.
+        DeleteIdentityProvider,
+        /// `RevokeUserSessions`.
+        RevokeUserSessions,
+        /// `RevokeRoleSessions`.
+        RevokeRoleSessions,
+        /// `DeleteUser`, after the deletion of the user's stored credentials that it requires.
+        DeleteUser,
+        /// `DeleteRole`.
+        DeleteRole,
+        /// Signing out of a console session, or using a link.
+        SignOut,
+        /// `CloseAccount`.
+        CloseAccount,
+    }
+}
+
+impl CredentialKind {
+    /// The kinds that this one can be derived from. Stored credentials have none.
+    pub const fn sources(self) -> &'static [Self] {
+        match self {
+            Self::AccessKey | Self::Password | Self::Certificate | Self::MfaDevice | Self::WebIdentityToken => &[],
+            Self::UserSession => &[Self::AccessKey, Self::Certificate, Self::MfaDevice],
+            Self::RoleSession => {
+                &[Self::AccessKey, Self::Certificate, Self::UserSession, Self::RoleSession, Self::WebIdentitySession]
+            }
+            Self::WebIdentitySession => &[Self::WebIdentityToken],
+            Self::ConsoleLink => {
+                &[Self::AccessKey, Self::Certificate, Self::UserSession, Self::RoleSession, Self::WebIdentitySession]
+            }
+            Self::ConsoleSession => &[
+                Self::AccessKey,
+                Self::Password,
+                Self::MfaDevice,
+                Self::UserSession,
+                Self::RoleSession,
+                Self::WebIdentitySession,
+                Self::ConsoleLink,
+            ],
+            Self::SwitchedRole => &[Self::ConsoleSession, Self::SwitchedRole],
+        }
+    }
+
+    /// Returns whether the state holds a record of each such credential. Only stored credentials survive a restore.
+    pub const fn is_stored(self) -> bool {
+        self.sources().is_empty()
+    }
+
+    /// Returns whether such a credential is revoked when `revocation` revokes its source.
+    const fn inherits(self, revocation: Revocation) -> bool {
+        match self {
+            Self::AccessKey | Self::Password | Self::Certificate | Self::MfaDevice | Self::WebIdentityToken => false,
+            Self::UserSession | Self::RoleSession | Self::WebIdentitySession => {
+                matches!(revocation, Revocation::UnbindCertificate)
+            }
+            // Signing in uses up the link, and a role switch signs out of the previous session.
+            Self::ConsoleLink | Self::ConsoleSession | Self::SwitchedRole => !matches!(revocation, Revocation::SignOut),
+        }
+    }
+
+    const fn is_console_ticket(self) -> bool {
+        matches!(self, Self::ConsoleLink | Self::ConsoleSession | Self::SwitchedRole)
+    }
+}
+
+impl Revocation {
+    /// The kinds that this revocation acts on directly.
+    pub const fn targets(self) -> &'static [CredentialKind] {
+        use CredentialKind as Kind;
+        match self {
+            Self::DeactivateAccessKey | Self::DeleteAccessKey => &[Kind::AccessKey],
+            Self::ChangePassword | Self::DeletePassword => &[Kind::Password],
+            Self::UnbindCertificate => &[Kind::Certificate],
+            Self::DeactivateMfaDevice => &[Kind::MfaDevice],
+            Self::RemoveClientId | Self::DeleteIdentityProvider => &[Kind::WebIdentityToken],
+            Self::RevokeUserSessions => &[Kind::UserSession],
+            Self::DeleteUser => {
+                &[Kind::AccessKey, Kind::Password, Kind::Certificate, Kind::MfaDevice, Kind::UserSession]
+            }
+            Self::RevokeRoleSessions | Self::DeleteRole => {
+                &[Kind::RoleSession, Kind::WebIdentitySession, Kind::SwitchedRole]
+            }
+            Self::SignOut => &[Kind::ConsoleLink, Kind::ConsoleSession, Kind::SwitchedRole],
+            Self::CloseAccount => Kind::ALL,
+        }
+    }
+
+    /// Returns whether this revokes the last credential of `chain`, in which each credential is derived from the one
+    /// before it. The chain starts with a stored credential of a user, or with a web identity token.
+    pub fn revokes(self, chain: &[CredentialKind]) -> bool {
+        let Some((last, ancestors)) = chain.split_last() else { return false };
+        let is_direct = match self {
+            // Signing in with a stored credential starts a session of its user.
+            Self::RevokeUserSessions => last.is_console_ticket() && ancestors.len() == 1,
+            Self::DeleteUser => Self::UnbindCertificate.revokes(chain),
+            _ => false,
+        };
+        is_direct || self.targets().contains(last) || (last.inherits(self) && self.revokes(ancestors))
+    }
+}
+
+/// Something whose revocation also revokes a derived credential.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Parent {
+    /// An access key. Reactivating it does not bring its sessions back.
+    AccessKey(AccessKeyId),
+    /// An unidentified access key of a user: tickets issued by release 0.2.0 do not name theirs. Any change of the user
+    /// counts as its revocation.
+    UnknownAccessKey(UniqueId),
+    /// The password of a user.
+    Password(UniqueId),
+    /// The binding of a certificate URI. Binding the URI again does not bring its sessions back.
+    Certificate(Arc<str>),
+    /// An MFA device.
+    MfaDevice {
+        /// The device's ARN.
+        serial: Arc<str>,
+        /// Time at which the device was enabled for the user.
+        enabled_at: Timestamp,
+    },
+    /// A user, and the revocation of all its sessions.
+    User(UniqueId),
+    /// A role, and the revocation of all its sessions.
+    Role(UniqueId),
+    /// The list that would record a sign-out. See [`State::sign_out_list`].
+    SignOutList(u64),
+}
+
+impl State {
+    /// Returns whether `parent` is valid, and has been ever since the log index `since`.
+    pub fn is_unrevoked(&self, parent: &Parent, since: u64) -> bool {
+        match parent {
+            Parent::AccessKey(id) => self
+                .access_key(id)
+                .is_some_and(|key| key.active && key.changed_at <= since && self.principal_of_key(key).is_some()),
+            Parent::UnknownAccessKey(user) => self.user(user).is_some_and(|user| user.changed_at <= since),
+            Parent::Password(user) => self.login_profile(user).is_some_and(|profile| profile.changed_at <= since),
+            Parent::Certificate(uri) => self.binding(&CertificateName::Uri(uri.clone())).is_some_and(|binding| {
+                binding.pinned_ca.is_none()
+                    && binding.changed_at <= since
+                    && self.principal_of_binding(binding).is_some()
+            }),
+            Parent::MfaDevice { serial, enabled_at } => {
+                self.mfa_device(serial).and_then(|device| device.enabled).is_some_and(|since| since.at == *enabled_at)
+            }
+            Parent::User(id) => {
+                self.user(id).is_some_and(|user| user.sessions_revoked_at <= since && self.is_open(user.account))
+            }
+            Parent::Role(id) => {
+                self.role(id).is_some_and(|role| role.sessions_revoked_at <= since && self.is_open(role.account))
+            }
+            Parent::SignOutList(list) => self.sign_out_list() == Some(*list),
+        }
+    }
+
+    /// Drops the revocation records that level `to` cannot store. A record may only be dropped together with the
+    /// validity of every credential that it could have revoked.
+    pub(crate) fn downgrade_credentials(&mut self, to: Level) {
+        for kind in CredentialKind::ALL {
+            match kind {
+                // Every level stores these, and the indexes at which sessions were revoked.
+                CredentialKind::AccessKey
+                | CredentialKind::Certificate
+                | CredentialKind::MfaDevice
+                | CredentialKind::WebIdentityToken
+                | CredentialKind::UserSession
+                | CredentialKind::RoleSession
+                | CredentialKind::WebIdentitySession => {}
+                // A password blocks the downgrade to level 1.
+                CredentialKind::Password => {}
+                // Tickets name the sign-out list as a parent, so they are revoked with it.
+                CredentialKind::ConsoleLink | CredentialKind::ConsoleSession | CredentialKind::SwitchedRole => {
+                    if to == Level::FIRST {
+                        self.drop_sign_out_list();
+                    }
+                }
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_kind_has_a_revocation_of_its_own() {
+        for kind in CredentialKind::ALL {
+            let mut specific = Revocation::ALL.iter().filter(|revocation| **revocation != Revocation::CloseAccount);
+            assert!(specific.any(|revocation| revocation.targets().contains(kind)), "{kind:?}");
+        }
+    }
+}

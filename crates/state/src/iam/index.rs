@@ -1,0 +1,165 @@
+//! The indexes of identities beside their ids. They are made of the records and kept nowhere else.
+//!
+//! All of them begin with an account, or with a thing of one account. So no request and no command walks through what
+//! other accounts have.
+
+use std::sync::Arc;
+
+use imbl::OrdMap;
+use types::{AccessKeyId, AccountId, IdentityKind, UniqueId};
+
+use super::access_key::{AccessKey, Owner};
+use super::certificate_binding::{Binding, CertificateName};
+use super::group::Group;
+use super::managed_policy::ManagedPolicy;
+use super::mfa::MfaDevice;
+use super::oidc_provider::OidcProvider;
+use super::permissions::{Permissions, PolicyRef};
+use super::role::Role;
+use super::user::User;
+use crate::state::State;
+use crate::store::multimap::Lists;
+
+/// Names in lower case, and the ids that they stand for.
+pub(crate) type Names = OrdMap<Arc<str>, UniqueId>;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct IdentityIndex {
+    /// Of each kind of an account.
+    pub(super) names: OrdMap<(AccountId, IdentityKind), Names>,
+    /// Groups with the names of their users, in lower case.
+    pub(super) members: Lists<UniqueId, Arc<str>>,
+    /// The identities of an account to which a managed policy is attached. A built-in one may be attached in every
+    /// account.
+    pub(super) attached: Lists<(PolicyRef, AccountId), UniqueId>,
+    /// The identities of an account that a managed policy bounds.
+    pub(super) bounded: Lists<(PolicyRef, AccountId), UniqueId>,
+    /// Number of versions of all managed policies of an account.
+    pub(super) policy_versions: OrdMap<AccountId, usize>,
+    pub(super) keys: Lists<Owner, AccessKeyId>,
+    /// Certificates that are bound in an account.
+    pub(super) bindings: Lists<AccountId, CertificateName>,
+    /// Certificates of a user or a role; those of root have no id.
+    pub(super) bindings_of: Lists<(AccountId, Option<UniqueId>), CertificateName>,
+    /// Serial numbers of an account's MFA devices.
+    pub(super) mfa_devices: Lists<AccountId, Arc<str>>,
+    /// Serial numbers of a user's MFA devices.
+    pub(super) mfa_devices_of: Lists<UniqueId, Arc<str>>,
+    /// ARNs of an account's identity providers.
+    pub(super) oidc_providers: Lists<AccountId, Arc<str>>,
+}
+
+/// The direction of a change of an index.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Entry {
+    Comes,
+    Goes,
+}
+
+impl IdentityIndex {
+    /// The index of a state's records.
+    pub(crate) fn of(state: &State) -> Self {
+        let mut index = Self::default();
+        let identities = &state.identities;
+        identities.users.values().for_each(|user| index.user(user, Entry::Comes));
+        identities.groups.values().for_each(|group| index.group(group, Entry::Comes));
+        identities.roles.values().for_each(|role| index.role(role, Entry::Comes));
+        identities.policies.values().for_each(|policy| index.policy(policy, Entry::Comes));
+        identities.access_keys.values().for_each(|key| index.access_key(key, Entry::Comes));
+        identities.mfa_devices.values().for_each(|device| index.mfa_device(device, Entry::Comes));
+        identities.oidc_providers.values().for_each(|provider| index.oidc_provider(provider, Entry::Comes));
+        for binding in identities.bindings.values() {
+            if let Some(account) = state.account_of_holder(&binding.holder) {
+                index.binding(account, binding, Entry::Comes);
+            }
+        }
+        index
+    }
+
+    pub(super) fn user(&mut self, user: &User, entry: Entry) {
+        let name = user.name.folded();
+        user.groups.iter().for_each(|group| change(&mut self.members, *group, name.clone(), entry));
+        self.name(user.account, user.id, name, entry);
+        self.permissions(user.account, user.id, &user.permissions, user.boundary, entry);
+    }
+
+    pub(super) fn group(&mut self, group: &Group, entry: Entry) {
+        self.name(group.account, group.id, group.name.folded(), entry);
+        self.permissions(group.account, group.id, &group.permissions, None, entry);
+    }
+
+    pub(super) fn role(&mut self, role: &Role, entry: Entry) {
+        self.name(role.account, role.id, role.name.folded(), entry);
+        self.permissions(role.account, role.id, &role.permissions, role.boundary, entry);
+    }
+
+    pub(super) fn policy(&mut self, policy: &ManagedPolicy, entry: Entry) {
+        self.name(policy.account, policy.id, policy.name.folded(), entry);
+        let before = self.policy_versions.get(&policy.account).copied().unwrap_or_default();
+        let versions = match entry {
+            Entry::Comes => before + policy.versions.len(),
+            Entry::Goes => before.saturating_sub(policy.versions.len()),
+        };
+        if versions > 0 {
+            self.policy_versions.insert(policy.account, versions);
+        } else {
+            self.policy_versions.remove(&policy.account);
+        }
+    }
+
+    pub(super) fn access_key(&mut self, key: &AccessKey, entry: Entry) {
+        change(&mut self.keys, key.owner, key.id.clone(), entry);
+    }
+
+    /// `account` is that of the binding's holder.
+    pub(super) fn binding(&mut self, account: AccountId, binding: &Binding, entry: Entry) {
+        change(&mut self.bindings, account, binding.name.clone(), entry);
+        change(&mut self.bindings_of, (account, binding.holder.id()), binding.name.clone(), entry);
+    }
+
+    pub(super) fn mfa_device(&mut self, device: &MfaDevice, entry: Entry) {
+        change(&mut self.mfa_devices, device.account, device.serial.clone(), entry);
+        if let Some(enabled) = device.enabled {
+            change(&mut self.mfa_devices_of, enabled.user, device.serial.clone(), entry);
+        }
+    }
+
+    pub(super) fn oidc_provider(&mut self, provider: &OidcProvider, entry: Entry) {
+        change(&mut self.oidc_providers, provider.account, provider.facts.arn.clone(), entry);
+    }
+
+    fn permissions(
+        &mut self,
+        account: AccountId,
+        id: UniqueId,
+        permissions: &Permissions,
+        boundary: Option<PolicyRef>,
+        entry: Entry,
+    ) {
+        permissions.attached.iter().for_each(|policy| change(&mut self.attached, (*policy, account), id, entry));
+        boundary.iter().for_each(|policy| change(&mut self.bounded, (*policy, account), id, entry));
+    }
+
+    fn name(&mut self, account: AccountId, id: UniqueId, folded: Arc<str>, entry: Entry) {
+        let of = (account, id.kind());
+        match entry {
+            Entry::Comes => {
+                self.names.entry(of).or_default().insert(folded, id);
+            }
+            Entry::Goes => {
+                let Some(names) = self.names.get_mut(&of) else { return };
+                names.remove(&folded);
+                if names.is_empty() {
+                    self.names.remove(&of);
+                }
+            }
+        }
+    }
+}
+
+fn change<K: Ord + Clone, V: Ord + Clone>(lists: &mut Lists<K, V>, key: K, value: V, entry: Entry) {
+    match entry {
+        Entry::Comes => lists.insert(key, value),
+        Entry::Goes => lists.remove(key, value),
+    }
+}

@@ -1,0 +1,49 @@
+//! Invariants of the identities of every state.
+
+use types::{AccountId, IdentityKind, Timestamp, UniqueId};
+
+use super::index::IdentityIndex;
+use super::permissions::{Permissions, PolicyRef};
+use crate::invariants::{BrokenInvariant, require};
+use crate::state::State;
+use crate::store::record::{RecordKey, RecordKind};
+use crate::store::table::{Check, ensure};
+
+type Checked = Result<(), BrokenInvariant>;
+
+impl State {
+    /// The account of each identity.
+    pub(crate) fn owners_of_identities(&self) -> impl Iterator<Item = AccountId> {
+        let devices = self.identities.mfa_devices.values().map(|device| device.account);
+        let providers = self.identities.oidc_providers.values().map(|provider| provider.account);
+        self.identities.index.names.keys().map(|(account, _)| *account).chain(devices).chain(providers)
+    }
+
+    /// The index is what the records make of it, and no two records of a kind have one name.
+    pub(crate) fn invariant_identities_are_found(&self) -> Checked {
+        let identities = &self.identities;
+        let of_user = || RecordKey::single(RecordKind::User);
+        require(identities.index == IdentityIndex::of(self), of_user, "is not what the index of identities says")?;
+        let named: usize = identities.index.names.values().map(|names| names.len()).sum();
+        let records =
+            identities.users.len() + identities.groups.len() + identities.roles.len() + identities.policies.len();
+        require(named == records, of_user, "or another identity has the name of a third")
+    }
+
+    /// Checks what all identities have in common.
+    pub(super) fn check_identity(&self, id: UniqueId, kind: IdentityKind, created: Timestamp) -> Check {
+        ensure(id.kind() == kind, "has the id of another kind")?;
+        ensure(created <= self.time, "is of the future")
+    }
+
+    /// Checks the policies of an identity.
+    pub(super) fn check_permissions(&self, permissions: &Permissions, boundary: Option<PolicyRef>) -> Check {
+        let is_sorted = permissions.inline.is_sorted_by(|one, next| one.name < next.name);
+        ensure(is_sorted, "has inline policies that are not sorted or not unique")?;
+        let mut attached = permissions.attached.clone();
+        attached.sort_unstable();
+        ensure(attached.is_sorted_by(|one, next| one < next), "has a policy attached twice")?;
+        let are_there = attached.into_iter().chain(boundary).all(|policy| self.has_managed_policy(policy));
+        ensure(are_there, "has a policy that is not there")
+    }
+}

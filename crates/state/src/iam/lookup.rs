@@ -1,0 +1,270 @@
+//! Look-ups of identities.
+
+use std::ops::Bound;
+use std::sync::Arc;
+
+use types::{AccessKeyId, AccountId, GroupName, IdentityKind, PolicyName, Principal, RoleName, UniqueId, UserName};
+
+use super::access_key::{AccessKey, LastUse, Owner};
+use super::certificate_binding::{Binding, CertificateName, Holder};
+use super::group::Group;
+use super::managed_policy::ManagedPolicy;
+use super::permissions::{Permissions, PolicyRef};
+use super::role::Role;
+use super::user::User;
+use crate::state::State;
+use crate::store::multimap::merged;
+
+macro_rules! reads {
+    ($($what:literal, $record:ident, $map:ident, $kind:ident, $name:ident => $one:ident, $named:ident, $all:ident;)+) => {
+        impl State {
+            $(
+                #[doc = concat!("The ", $what, " of that id.")]
+                pub fn $one(&self, id: &UniqueId) -> Option<&Arc<$record>> {
+                    self.identities.$map.get(id)
+                }
+
+                #[doc = concat!("The ", $what, " of exactly that name.")]
+                pub fn $named(&self, account: AccountId, name: &$name) -> Option<&Arc<$record>> {
+                    let id = self.named(account, IdentityKind::$kind, &name.folded())?;
+                    self.$one(id).filter(|found| found.name == *name)
+                }
+
+                #[doc = concat!("Each ", $what, " of an account behind a name in lower case, in the order of names \
+                                 without regard to case.")]
+                pub fn $all<'a>(
+                    &'a self,
+                    account: AccountId,
+                    after: Option<&str>,
+                ) -> impl Iterator<Item = &'a Arc<$record>> + use<'a> {
+                    self.ids(account, IdentityKind::$kind, after.map(Arc::from)).filter_map(|id| self.$one(id))
+                }
+            )+
+        }
+    };
+}
+
+reads! {
+    "user", User, users, User, UserName => user, user_named, users;
+    "group", Group, groups, Group, GroupName => group, group_named, groups;
+    "role", Role, roles, Role, RoleName => role, role_named, roles;
+    "managed policy", ManagedPolicy, policies, Policy, PolicyName => managed_policy, managed_policy_named, managed_policies;
+}
+
+impl State {
+    /// The one of a kind whose name is the same if case is ignored.
+    pub(super) fn named(&self, account: AccountId, kind: IdentityKind, folded: &Arc<str>) -> Option<&UniqueId> {
+        self.identities.index.names.get(&(account, kind))?.get(folded)
+    }
+
+    /// Number of identities of a kind that an account has.
+    pub fn identity_count(&self, account: AccountId, kind: IdentityKind) -> usize {
+        self.identities.index.names.get(&(account, kind)).map_or(0, |names| names.len())
+    }
+
+    fn ids<'a>(
+        &'a self,
+        account: AccountId,
+        kind: IdentityKind,
+        after: Option<Arc<str>>,
+    ) -> impl Iterator<Item = &'a UniqueId> + use<'a> {
+        let range = (after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
+        let names = self.identities.index.names.get(&(account, kind)).map(|names| names.range(range));
+        names.into_iter().flatten().map(|(_, id)| id)
+    }
+
+    /// The users of a group behind a name in lower case, in the order of names without regard to case.
+    pub fn members<'a>(
+        &'a self,
+        group: &'a Group,
+        after: Option<&str>,
+    ) -> impl Iterator<Item = &'a Arc<User>> + use<'a> {
+        let names = self.identities.index.members.after(group.id, after.map(Arc::from));
+        names.filter_map(|name| self.user(self.named(group.account, IdentityKind::User, name)?))
+    }
+
+    /// The identities of an account that a managed policy is attached to, behind an id, in the order of ids.
+    pub fn attached_to(
+        &self,
+        policy: PolicyRef,
+        account: AccountId,
+        after: Option<UniqueId>,
+    ) -> impl Iterator<Item = UniqueId> {
+        self.identities.index.attached.after((policy, account), after).copied()
+    }
+
+    /// The identities of an account that a managed policy bounds, behind an id, in the order of ids.
+    pub fn bounded_by(
+        &self,
+        policy: PolicyRef,
+        account: AccountId,
+        after: Option<UniqueId>,
+    ) -> impl Iterator<Item = UniqueId> {
+        self.identities.index.bounded.after((policy, account), after).copied()
+    }
+
+    /// The identities of both: those that a managed policy is attached to, and those that it bounds.
+    pub fn concerned_by(
+        &self,
+        policy: PolicyRef,
+        account: AccountId,
+        after: Option<UniqueId>,
+    ) -> impl Iterator<Item = UniqueId> {
+        merged(self.attached_to(policy, account, after), self.bounded_by(policy, account, after))
+    }
+
+    /// Number of identities of an account that a managed policy is attached to.
+    pub fn attachment_count(&self, policy: PolicyRef, account: AccountId) -> usize {
+        self.identities.index.attached.len(&(policy, account))
+    }
+
+    /// Number of identities of an account that a managed policy bounds.
+    pub fn boundary_count(&self, policy: PolicyRef, account: AccountId) -> usize {
+        self.identities.index.bounded.len(&(policy, account))
+    }
+
+    /// Number of versions of all managed policies that an account has made.
+    pub fn policy_version_count(&self, account: AccountId) -> usize {
+        self.identities.index.policy_versions.get(&account).copied().unwrap_or_default()
+    }
+
+    /// Attached and inline policies of a user, a group or a role.
+    pub fn permissions(&self, id: &UniqueId) -> Option<&Permissions> {
+        match id.kind() {
+            IdentityKind::User => self.user(id).map(|user| &user.permissions),
+            IdentityKind::Group => self.group(id).map(|group| &group.permissions),
+            IdentityKind::Role => self.role(id).map(|role| &role.permissions),
+            IdentityKind::Policy => None,
+        }
+    }
+
+    /// The access key of that id.
+    pub fn access_key(&self, id: &AccessKeyId) -> Option<&Arc<AccessKey>> {
+        self.identities.access_keys.get(id)
+    }
+
+    /// The access keys of a user or of an account's root, in the order of their ids.
+    pub fn access_keys_of(&self, owner: &Owner) -> impl Iterator<Item = &Arc<AccessKey>> {
+        self.identities.index.keys.after(*owner, None).filter_map(|id| self.access_key(id))
+    }
+
+    /// The last use of an access key.
+    pub fn last_use(&self, id: &AccessKeyId) -> Option<&Arc<LastUse>> {
+        self.identities.last_uses.get(id)
+    }
+
+    /// The principal that an access key authenticates; `None` if the owner is gone, or the account is closed. The
+    /// caller must check itself that the key is active.
+    pub fn principal_of_key(&self, key: &AccessKey) -> Option<Principal> {
+        let principal = match key.owner {
+            Owner::Root(account) => Some(Principal::Root(account)),
+            Owner::User(id) => self.user(&id).map(|user| user.principal()),
+        };
+        principal.filter(|principal| self.is_somebody(principal))
+    }
+
+    /// The binding of a name in client certificates.
+    pub fn binding(&self, name: &CertificateName) -> Option<&Arc<Binding>> {
+        self.identities.bindings.get(name)
+    }
+
+    /// All bindings behind a name: URIs, then DNS names, then subjects.
+    pub fn bindings(&self, after: Option<&CertificateName>) -> impl Iterator<Item = &Arc<Binding>> {
+        let range = (after.map_or(Bound::Unbounded, |name| Bound::Excluded(name.clone())), Bound::Unbounded);
+        self.identities.bindings.range(range).map(|(_, binding)| binding)
+    }
+
+    /// The bindings of an account behind a name, in the order of names.
+    pub fn bindings_in(
+        &self,
+        account: AccountId,
+        after: Option<CertificateName>,
+    ) -> impl Iterator<Item = &Arc<Binding>> {
+        self.identities.index.bindings.after(account, after).filter_map(|name| self.binding(name))
+    }
+
+    /// The bindings of an account's root.
+    pub fn root_bindings(&self, account: AccountId) -> impl Iterator<Item = &Arc<Binding>> {
+        self.identities.index.bindings_of.after((account, None), None).filter_map(|name| self.binding(name))
+    }
+
+    /// The bindings of a user or a role.
+    pub fn bindings_of(&self, id: &UniqueId) -> impl Iterator<Item = &Arc<Binding>> {
+        let held = self.account_of(id).map(|account| (account, Some(*id)));
+        let names = held.into_iter().flat_map(|held| self.identities.index.bindings_of.after(held, None));
+        names.filter_map(|name| self.binding(name))
+    }
+
+    /// The account of a binding's holder; `None` if the holder is not there.
+    pub(super) fn account_of_holder(&self, holder: &Holder) -> Option<AccountId> {
+        match holder {
+            Holder::Root(account) => Some(*account),
+            Holder::User(id) | Holder::Role { role: id, .. } => self.account_of(id),
+        }
+    }
+
+    /// The account of an identity that is there.
+    fn account_of(&self, id: &UniqueId) -> Option<AccountId> {
+        match id.kind() {
+            IdentityKind::User => self.user(id).map(|user| user.account),
+            IdentityKind::Group => self.group(id).map(|group| group.account),
+            IdentityKind::Role => self.role(id).map(|role| role.account),
+            IdentityKind::Policy => self.managed_policy(id).map(|policy| policy.account),
+        }
+    }
+
+    /// The principal that a certificate authenticates; `None` if the holder is gone, or the account is closed.
+    pub fn principal_of_binding(&self, binding: &Binding) -> Option<Principal> {
+        let principal = match &binding.holder {
+            Holder::Root(account) => Some(Principal::Root(*account)),
+            Holder::User(id) => self.user(id).map(|user| user.principal()),
+            Holder::Role { role, session } => self.role(role).map(|role| role.session(session.clone())),
+        };
+        principal.filter(|principal| self.is_somebody(principal))
+    }
+
+    /// Returns whether a principal is of an account that is open, or of none.
+    pub fn is_somebody(&self, principal: &Principal) -> bool {
+        principal.account().is_none_or(|account| self.is_open(account))
+    }
+
+    /// The role of that ARN.
+    pub fn role_of_arn(&self, arn: &str) -> Option<&Arc<Role>> {
+        let (account, tail) = of_iam(arn)?;
+        let (path, name) = path_and_name(tail, "role")?;
+        let role = self.role_named(account, &RoleName::parse(name).ok()?);
+        role.filter(|role| role.path.as_str() == path && self.is_open(account))
+    }
+
+    /// The id of the user or the role that an ARN names; of the role, for the ARN of a session.
+    pub fn id_of_arn(&self, arn: &str) -> Option<UniqueId> {
+        if let Some((account, tail)) = of_service(arn, "sts") {
+            let (role, session) = tail.strip_prefix("assumed-role/")?.split_once('/')?;
+            let is_session = !session.is_empty() && !session.contains('/');
+            return Some(self.role_named(account, &RoleName::parse(role).ok()?)?.id).filter(|_| is_session);
+        }
+        let (account, tail) = of_iam(arn)?;
+        if let Some((path, name)) = path_and_name(tail, "user") {
+            let user = self.user_named(account, &UserName::parse(name).ok()?)?;
+            return Some(user.id).filter(|_| user.path.as_str() == path);
+        }
+        self.role_of_arn(arn).map(|role| role.id)
+    }
+}
+
+/// The account and the rest of an ARN of IAM.
+pub(super) fn of_iam(arn: &str) -> Option<(AccountId, &str)> {
+    of_service(arn, "iam")
+}
+
+fn of_service<'a>(arn: &'a str, service: &str) -> Option<(AccountId, &'a str)> {
+    let (account, tail) = arn.strip_prefix("arn:aws:")?.strip_prefix(service)?.strip_prefix("::")?.split_once(':')?;
+    Some((account.parse().ok()?, tail))
+}
+
+/// The path and the name behind the word for a kind.
+pub(super) fn path_and_name<'a>(tail: &'a str, kind: &str) -> Option<(&'a str, &'a str)> {
+    let rest = tail.strip_prefix(kind).filter(|rest| rest.starts_with('/'))?;
+    let name = rest.rsplit_once('/')?.1;
+    Some((rest.strip_suffix(name)?, name))
+}

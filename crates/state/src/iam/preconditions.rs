@@ -1,0 +1,194 @@
+//! The basis of the decisions for a principal, and whether it is still what it was.
+//!
+//! `apply` looks the basis up instead of copying it into the command: it compares the newest change of the user or
+//! role, its groups, their managed policies and its boundary with the index that the command was decided on. Root rests
+//! on its credentials only. The last use of an access key is a record apart, since no decision rests on it.
+
+use types::{AccountId, IdentityKind, Principal, UniqueId};
+
+use super::access_key::Owner;
+use super::certificate_binding::Holder;
+use super::command::IdentityChange;
+use super::mfa::MfaChange;
+use super::permissions::{HeldPolicy, Permissions, PolicyRef};
+use crate::command::Command;
+use crate::state::State;
+
+/// The policies of a principal, under the names that decisions show: inline ones by their own, managed ones by ARN.
+#[derive(Clone, Debug, Default)]
+pub struct PrincipalPolicies<'a> {
+    /// The principal's own policies, and those of all groups that it is in.
+    pub identity: Vec<HeldPolicy<'a>>,
+    /// The boundary, which limits what these can allow.
+    pub boundary: Option<HeldPolicy<'a>>,
+}
+
+impl State {
+    /// The policies of a principal; `None` when the principal is gone. Root and the cluster itself have none.
+    pub fn principal_policies(&self, principal: &Principal) -> Option<PrincipalPolicies<'_>> {
+        let mut identity = Vec::new();
+        let boundary = match principal {
+            Principal::Root(_) | Principal::System => None,
+            Principal::User(user) => {
+                let user = self.user(&user.id)?;
+                user.permissions.collect(self, &mut identity);
+                for group in user.groups.iter().filter_map(|group| self.group(group)) {
+                    group.permissions.collect(self, &mut identity);
+                }
+                user.boundary
+            }
+            Principal::Session(session) => {
+                let role = self.role(&session.role)?;
+                role.permissions.collect(self, &mut identity);
+                role.boundary
+            }
+        };
+        let boundary = match boundary {
+            None => None,
+            // A boundary that cannot be found must not be none: it would allow everything.
+            Some(boundary) => Some(self.managed_named(boundary)?),
+        };
+        Some(PrincipalPolicies { identity, boundary })
+    }
+
+    /// Returns whether the whole basis of decisions for a principal is what it was at that index: the principal with
+    /// its access keys and certificates, its groups, the managed policies of all of these, its boundary, and its
+    /// account.
+    ///
+    /// The root of an account has only its credentials, and a session also the managed policies that limit it.
+    pub fn principal_unchanged_since(&self, principal: &Principal, index: u64) -> bool {
+        if principal.account().is_some_and(|account| !self.account_unchanged_since(account, index)) {
+            return false;
+        }
+        match principal {
+            Principal::System => true,
+            Principal::Root(account) => {
+                let first = self.cluster.as_ref().filter(|cluster| cluster.account == *account);
+                first.is_none_or(|cluster| cluster.root_changed_at <= index)
+            }
+            Principal::User(user) => self.user(&user.id).is_some_and(|found| {
+                found.account == user.account
+                    && found.changed_at <= index
+                    && self.permissions_unchanged_since(&found.permissions, found.boundary, index)
+                    && found.groups.iter().all(|group| self.group_unchanged_since(group, index))
+            }),
+            Principal::Session(session) => self.role(&session.role).is_some_and(|found| {
+                let limits = || session.policies.iter().map(|policy| PolicyRef::Customer(*policy));
+                found.account == session.account
+                    && found.changed_at <= index
+                    && self.permissions_unchanged_since(&found.permissions, found.boundary, index)
+                    && limits().all(|policy| self.policy_ref_unchanged_since(policy, index))
+            }),
+        }
+    }
+
+    fn group_unchanged_since(&self, group: &UniqueId, index: u64) -> bool {
+        self.group(group).is_some_and(|group| {
+            group.changed_at <= index && self.permissions_unchanged_since(&group.permissions, None, index)
+        })
+    }
+
+    fn permissions_unchanged_since(&self, permissions: &Permissions, boundary: Option<PolicyRef>, index: u64) -> bool {
+        permissions.attached.iter().chain(&boundary).all(|policy| self.policy_ref_unchanged_since(*policy, index))
+    }
+
+    fn policy_ref_unchanged_since(&self, policy: PolicyRef, index: u64) -> bool {
+        match policy {
+            PolicyRef::BuiltIn(_) => true,
+            PolicyRef::Customer(id) => self.managed_policy(&id).is_some_and(|policy| policy.changed_at <= index),
+        }
+    }
+
+    /// Returns whether the identities that a command concerns exist, and are what they were at that index.
+    pub(crate) fn identities_unchanged_since(&self, command: &Command, index: u64) -> bool {
+        let Command::ChangeIdentity(command) = command else { return true };
+        let is_same = |id: &UniqueId| self.identity_unchanged_since(id, command.account, index);
+        let policy_is_same = |policy: &PolicyRef| match policy {
+            PolicyRef::BuiltIn(_) => true,
+            PolicyRef::Customer(id) => id.kind() == IdentityKind::Policy && is_same(id),
+        };
+        let owner_is_same = |owner: &Owner| match owner {
+            Owner::Root(account) => *account == command.account,
+            Owner::User(id) => is_same(id),
+        };
+        let holder_is_same = |holder: &Holder| match holder {
+            Holder::Root(account) => *account == command.account,
+            Holder::User(id) | Holder::Role { role: id, .. } => is_same(id),
+        };
+        self.is_open(command.account)
+            && match &command.change {
+                IdentityChange::CreateUser(new) => new.boundary.iter().all(policy_is_same),
+                IdentityChange::CreateRole(new) => new.boundary.iter().all(policy_is_same),
+                IdentityChange::CreateGroup(_) | IdentityChange::CreatePolicy(_) => true,
+                IdentityChange::AddUserToGroup { user, group }
+                | IdentityChange::RemoveUserFromGroup { user, group } => is_same(user) && is_same(group),
+                IdentityChange::UpdateUser { user: id, .. }
+                | IdentityChange::DeleteUser(id)
+                | IdentityChange::UpdateGroup { group: id, .. }
+                | IdentityChange::DeleteGroup(id)
+                | IdentityChange::UpdateRole { role: id, .. }
+                | IdentityChange::UpdateTrustPolicy { role: id, .. }
+                | IdentityChange::DeleteRole(id)
+                | IdentityChange::DeletePolicy(id)
+                | IdentityChange::CreatePolicyVersion { policy: id, .. }
+                | IdentityChange::DeletePolicyVersion { policy: id, .. }
+                | IdentityChange::SetDefaultPolicyVersion { policy: id, .. }
+                | IdentityChange::PutInlinePolicy { of: id, .. }
+                | IdentityChange::DeleteInlinePolicy { of: id, .. }
+                | IdentityChange::DeleteBoundary(id)
+                | IdentityChange::Tag { of: id, .. }
+                | IdentityChange::Untag { of: id, .. } => is_same(id),
+                IdentityChange::AttachPolicy { to: id, policy }
+                | IdentityChange::DetachPolicy { from: id, policy }
+                | IdentityChange::SetBoundary { of: id, policy } => is_same(id) && policy_is_same(policy),
+                IdentityChange::CreateAccessKey { owner, .. } => owner_is_same(owner),
+                IdentityChange::UpdateAccessKey { id, .. } | IdentityChange::DeleteAccessKey(id) => {
+                    self.access_key(id).is_some_and(|key| key.changed_at <= index && owner_is_same(&key.owner))
+                }
+                IdentityChange::RevokeSessions(id) => is_same(id),
+                IdentityChange::CreateMfaDevice(_) | IdentityChange::CreateOidcProvider(_) => true,
+                IdentityChange::DeleteMfaDevice(serial) | IdentityChange::TagMfaDevice { serial, .. } => {
+                    self.mfa_device_unchanged_since(serial, index)
+                }
+                IdentityChange::ChangeMfaDevice { serial, change } => {
+                    let concerned = match change {
+                        MfaChange::Enable { user, .. } => Some(user),
+                        MfaChange::Use { role, .. } => role.as_ref(),
+                        MfaChange::Deactivate | MfaChange::Resync { .. } | MfaChange::Fail => None,
+                    };
+                    // A role may be of another account.
+                    let is_there = |id: &UniqueId| match self.role(id) {
+                        Some(role) => self.identity_unchanged_since(id, role.account, index),
+                        None => is_same(id),
+                    };
+                    self.mfa_device_unchanged_since(serial, index) && concerned.is_none_or(is_there)
+                }
+                IdentityChange::ChangeOidcProvider(facts) => self.oidc_provider_unchanged_since(&facts.arn, index),
+                IdentityChange::DeleteOidcProvider(arn) | IdentityChange::ReviewTokens { provider: arn, .. } => {
+                    self.oidc_provider_unchanged_since(arn, index)
+                }
+                IdentityChange::BindCertificate(new) => holder_is_same(&new.holder),
+                IdentityChange::UnbindCertificate(name) => {
+                    self.binding(name).is_some_and(|known| known.changed_at <= index && holder_is_same(&known.holder))
+                }
+            }
+    }
+
+    fn mfa_device_unchanged_since(&self, serial: &str, index: u64) -> bool {
+        self.mfa_device(serial).is_some_and(|device| device.changed_at <= index)
+    }
+
+    fn oidc_provider_unchanged_since(&self, arn: &str, index: u64) -> bool {
+        self.oidc_provider(arn).is_some_and(|provider| provider.changed_at <= index)
+    }
+
+    fn identity_unchanged_since(&self, id: &UniqueId, account: AccountId, index: u64) -> bool {
+        let (user, group) = (self.user(id), self.group(id));
+        let (role, policy) = (self.role(id), self.managed_policy(id));
+        (user.map(|user| (user.account, user.changed_at)))
+            .or_else(|| group.map(|group| (group.account, group.changed_at)))
+            .or_else(|| role.map(|role| (role.account, role.changed_at)))
+            .or_else(|| policy.map(|policy| (policy.account, policy.changed_at)))
+            .is_some_and(|(of, changed_at)| of == account && changed_at <= index)
+    }
+}

@@ -1,0 +1,117 @@
+//! Revocation of all stored credentials in a restored state.
+//!
+//! A backup cannot know what was revoked after it was taken. These functions run offline, before the first node of the
+//! restored cluster starts; they are not commands.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use types::AccountId;
+
+use super::{AccessKey, Binding, CertificateName, Holder, MfaDevice, OidcProvider};
+use crate::iam::credential::CredentialKind;
+use crate::state::State;
+
+/// A credential that [`State::revoke_credentials`] has revoked.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RevokedCredential {
+    /// The kind of credential.
+    pub kind: CredentialKind,
+    /// The access key ID, certificate name, device ARN or client ID. Absent for a password.
+    pub name: Option<Arc<str>>,
+    /// The ARN of the principal or identity provider that it belonged to; absent if the account is closed.
+    pub owner: Option<String>,
+}
+
+impl State {
+    /// Selects one root certificate binding per account, through which the account can issue new credentials: the one
+    /// whose URI is in `preferred`, or else the oldest.
+    pub fn recovery_bindings(&self, preferred: &[String]) -> Vec<Arc<Binding>> {
+        let rank = |binding: &Binding| (!preferred.iter().any(|uri| **uri == **binding.name.text()), binding.uid);
+        let mut best: BTreeMap<AccountId, &Arc<Binding>> = BTreeMap::new();
+        for binding in self.identities.bindings.values() {
+            let is_usable = matches!(binding.name, CertificateName::Uri(_)) && binding.pinned_ca.is_none();
+            if let (Holder::Root(account), true) = (&binding.holder, is_usable)
+                && best.get(account).is_none_or(|known| rank(binding) < rank(known))
+            {
+                best.insert(*account, binding);
+            }
+        }
+        best.into_values().cloned().collect()
+    }
+
+    /// Revokes every stored credential except the certificate bindings in `kept`.
+    pub fn revoke_credentials(&mut self, kept: &[Arc<Binding>]) -> Vec<RevokedCredential> {
+        let revoke = |kind: &CredentialKind| match kind {
+            CredentialKind::AccessKey => self.deactivate_access_keys(),
+            CredentialKind::Password => self.delete_passwords(),
+            CredentialKind::Certificate => self.unbind_certificates(kept),
+            CredentialKind::MfaDevice => self.deactivate_mfa_devices(),
+            CredentialKind::WebIdentityToken => self.remove_client_ids(),
+            // These are sealed under the lineage, which every restore replaces.
+            CredentialKind::UserSession
+            | CredentialKind::RoleSession
+            | CredentialKind::WebIdentitySession
+            | CredentialKind::ConsoleLink
+            | CredentialKind::ConsoleSession
+            | CredentialKind::SwitchedRole => Vec::new(),
+        };
+        CredentialKind::ALL.iter().flat_map(revoke).collect()
+    }
+
+    pub(crate) fn deactivate_access_keys(&mut self) -> Vec<RevokedCredential> {
+        let changed_at = self.last_index();
+        let active: Vec<_> = self.identities.access_keys.values().filter(|key| key.active).cloned().collect();
+        let deactivate = |key: Arc<AccessKey>| {
+            self.identities.access_keys.put(AccessKey { active: false, changed_at, ..key.as_ref().clone() });
+            let owner = self.principal_of_key(&key).map(|principal| principal.arn());
+            RevokedCredential { kind: CredentialKind::AccessKey, name: Some(key.id.as_str().into()), owner }
+        };
+        active.into_iter().map(deactivate).collect()
+    }
+
+    fn delete_passwords(&mut self) -> Vec<RevokedCredential> {
+        let profiles = std::mem::take(&mut self.sign_ins.profiles);
+        let owners = profiles.keys().map(|user| self.user(user).map(|user| user.arn()));
+        owners.map(|owner| RevokedCredential { kind: CredentialKind::Password, name: None, owner }).collect()
+    }
+
+    fn unbind_certificates(&mut self, kept: &[Arc<Binding>]) -> Vec<RevokedCredential> {
+        let mut bindings = self.identities.bindings.clone();
+        for binding in kept {
+            bindings.remove(&binding.name);
+        }
+        let unbind = |binding: &Arc<Binding>| {
+            let owner = self.principal_of_binding(binding).map(|principal| principal.arn());
+            self.remove_binding(binding);
+            RevokedCredential { kind: CredentialKind::Certificate, name: Some(binding.name.text().clone()), owner }
+        };
+        bindings.values().map(unbind).collect()
+    }
+
+    fn deactivate_mfa_devices(&mut self) -> Vec<RevokedCredential> {
+        let (devices, changed_at) = (self.identities.mfa_devices.clone(), self.last_index());
+        let deactivate = |device: &Arc<MfaDevice>| {
+            let owner = self.user(&device.enabled?.user).map(|user| user.arn());
+            self.identities.put_mfa_device(MfaDevice { enabled: None, changed_at, ..device.as_ref().clone() });
+            Some(RevokedCredential { kind: CredentialKind::MfaDevice, name: Some(device.serial.clone()), owner })
+        };
+        devices.values().filter_map(deactivate).collect()
+    }
+
+    /// A provider without client IDs accepts no token, and keeps the rest of its configuration.
+    fn remove_client_ids(&mut self) -> Vec<RevokedCredential> {
+        let (providers, changed_at) = (self.identities.oidc_providers.clone(), self.last_index());
+        let mut revoked = Vec::new();
+        for provider in providers.values() {
+            let mut next = OidcProvider { changed_at, ..provider.as_ref().clone() };
+            revoked.extend(next.facts.client_ids.drain(..).map(|id| RevokedCredential {
+                kind: CredentialKind::WebIdentityToken,
+                name: Some(id),
+                owner: Some(provider.facts.arn.to_string()),
+            }));
+            self.identities.put_oidc_provider(next);
+        }
+        revoked
+    }
+}

@@ -1,0 +1,124 @@
+//! All identities, with what they are found by.
+
+use std::sync::Arc;
+
+use types::AccessKeyId;
+
+use super::access_key::{AccessKey, LastUse};
+use super::certificate_binding::Binding;
+use super::group::Group;
+use super::index::{Entry, IdentityIndex};
+use super::managed_policy::ManagedPolicy;
+use super::mfa::MfaDevice;
+use super::oidc_provider::OidcProvider;
+use super::role::Role;
+use super::user::User;
+use crate::state::State;
+use crate::store::table::{Stored, Table};
+
+/// All records of identities by their ids, and what else they are found by.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Identities {
+    pub(crate) users: Table<User>,
+    pub(crate) groups: Table<Group>,
+    pub(crate) roles: Table<Role>,
+    pub(crate) policies: Table<ManagedPolicy>,
+    pub(crate) access_keys: Table<AccessKey>,
+    pub(crate) last_uses: Table<LastUse>,
+    pub(crate) bindings: Table<Binding>,
+    /// By their serial numbers.
+    pub(crate) mfa_devices: Table<MfaDevice>,
+    /// By their ARNs.
+    pub(crate) oidc_providers: Table<OidcProvider>,
+    pub(crate) index: IdentityIndex,
+}
+
+macro_rules! put_and_remove {
+    ($($map:ident, $record:ident, $index:ident, $put:ident, $remove:ident;)+) => {
+        impl Identities {
+            $(
+                /// Adds the record, or puts it in the place of itself as it was.
+                pub(super) fn $put(&mut self, record: $record) {
+                    let record = Arc::new(record);
+                    if let Some(before) = self.$map.put(record.clone()) {
+                        self.index.$index(&before, Entry::Goes);
+                    }
+                    self.index.$index(&record, Entry::Comes);
+                }
+
+                /// Removes the record of that key, and returns it.
+                pub(super) fn $remove(&mut self, key: &<$record as Stored>::Key) -> Option<Arc<$record>> {
+                    let before = self.$map.remove(key)?;
+                    self.index.$index(&before, Entry::Goes);
+                    Some(before)
+                }
+            )+
+        }
+    };
+}
+
+put_and_remove! {
+    users, User, user, put_user, remove_user;
+    groups, Group, group, put_group, remove_group;
+    roles, Role, role, put_role, remove_role;
+    policies, ManagedPolicy, policy, put_policy, remove_policy;
+    mfa_devices, MfaDevice, mfa_device, put_mfa_device, remove_mfa_device;
+    oidc_providers, OidcProvider, oidc_provider, put_oidc_provider, remove_oidc_provider;
+}
+
+impl Identities {
+    /// Returns whether users, groups, roles and policies are in the same maps as in an earlier state. Last uses of keys
+    /// do not count, since no decision rests on them. MFA devices and identity providers do not either: only the start
+    /// of a session looks at them.
+    pub(crate) fn grant_the_same_as(&self, earlier: &Self) -> bool {
+        let Self {
+            users,
+            groups,
+            roles,
+            policies,
+            access_keys,
+            bindings,
+            last_uses: _,
+            mfa_devices: _,
+            oidc_providers: _,
+            index: _,
+        } = self;
+        access_keys.ptr_eq(&earlier.access_keys)
+            && bindings.ptr_eq(&earlier.bindings)
+            && users.ptr_eq(&earlier.users)
+            && groups.ptr_eq(&earlier.groups)
+            && roles.ptr_eq(&earlier.roles)
+            && policies.ptr_eq(&earlier.policies)
+    }
+}
+
+impl State {
+    /// Adds an access key, or puts it in the place of itself as it was.
+    pub(crate) fn put_access_key(&mut self, key: AccessKey) {
+        self.identities.index.access_key(&key, Entry::Comes);
+        self.identities.access_keys.put(key);
+    }
+
+    pub(super) fn remove_access_key(&mut self, id: &AccessKeyId) {
+        if let Some(key) = self.identities.access_keys.remove(id) {
+            self.identities.index.access_key(&key, Entry::Goes);
+            self.identities.last_uses.remove(id);
+        }
+    }
+
+    /// Adds a binding whose holder is there.
+    pub(crate) fn put_binding(&mut self, binding: Binding) {
+        if let Some(account) = self.account_of_holder(&binding.holder) {
+            self.identities.index.binding(account, &binding, Entry::Comes);
+        }
+        self.identities.bindings.put(binding);
+    }
+
+    /// Removes a binding whose holder is still there.
+    pub(super) fn remove_binding(&mut self, binding: &Binding) {
+        self.identities.bindings.remove(&binding.name);
+        if let Some(account) = self.account_of_holder(&binding.holder) {
+            self.identities.index.binding(account, binding, Entry::Goes);
+        }
+    }
+}

@@ -1,0 +1,278 @@
+//! Aliases: names of keys, unique in the account and the region.
+
+use std::ops::Bound;
+use std::sync::Arc;
+
+use imbl::{OrdMap, OrdSet};
+use types::{AliasName, KeyId, Namespace, Timestamp};
+
+use super::key::{EncryptionKey, KeyManager, KeyState};
+use super::refusal::KeyRefusal;
+use crate::cluster::quotas::Quota;
+use crate::outcome::{Applied, Outcome, Refusal};
+use crate::state::State;
+use crate::store::table::{Check, Stored, Table, ensure};
+
+/// A name of a key.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Alias {
+    /// The record's number.
+    pub uid: u64,
+    /// Account and region.
+    pub namespace: Namespace,
+    /// With `alias/` in front.
+    pub name: AliasName,
+    /// The key that it names.
+    pub key: KeyId,
+    /// Time when the alias was made.
+    pub created: Timestamp,
+    /// Time when the alias last got another key, or was made.
+    pub updated: Timestamp,
+    /// Log index of the last change.
+    pub changed_at: u64,
+}
+
+/// A new alias.
+#[derive(Clone, PartialEq, Eq)]
+pub struct CreateAlias {
+    /// Account and region of the request.
+    pub namespace: Namespace,
+    /// None of the service's own.
+    pub name: AliasName,
+    /// The key, resolved by the proposer; gone by now means Conflict.
+    pub key: KeyId,
+}
+
+/// Another key for an alias.
+#[derive(Clone, PartialEq, Eq)]
+pub struct UpdateAlias {
+    /// Account and region of the request.
+    pub namespace: Namespace,
+    /// The alias; gone or changed by now means Conflict.
+    pub name: AliasName,
+    /// The key, resolved by the proposer; gone by now means Conflict.
+    pub key: KeyId,
+}
+
+/// The end of an alias.
+#[derive(Clone, PartialEq, Eq)]
+pub struct DeleteAlias {
+    /// Account and region of the request.
+    pub namespace: Namespace,
+    /// The alias; gone or changed by now means Conflict.
+    pub name: AliasName,
+}
+
+debug_as_name!(Alias, CreateAlias, UpdateAlias, DeleteAlias);
+
+/// All aliases, and what they are found by.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Aliases {
+    pub(crate) by_uid: Table<Alias>,
+    by_name: OrdMap<Namespace, OrdMap<AliasName, u64>>,
+    by_key: OrdMap<KeyId, OrdSet<(Namespace, AliasName)>>,
+}
+
+impl Aliases {
+    fn of_name(&self, namespace: &Namespace, name: &AliasName) -> Option<&Arc<Alias>> {
+        self.by_uid.get(self.by_name.get(namespace)?.get(name)?)
+    }
+
+    /// Adds an alias whose name is free, or puts it in the place of itself as it was.
+    fn put(&mut self, alias: Alias) {
+        if let Some(before) = self.by_uid.get(&alias.uid).cloned() {
+            self.remove(&before);
+        }
+        self.enter(&alias);
+        self.by_uid.put(alias);
+    }
+
+    /// Lets aliases be found that were loaded.
+    pub(crate) fn index(&mut self) {
+        self.by_uid.clone().values().for_each(|alias| self.enter(alias));
+    }
+
+    fn enter(&mut self, alias: &Alias) {
+        self.by_name.entry(alias.namespace.clone()).or_default().insert(alias.name.clone(), alias.uid);
+        let name = (alias.namespace.clone(), alias.name.clone());
+        self.by_key.entry(alias.key).or_default().insert(name);
+    }
+
+    fn remove(&mut self, alias: &Alias) {
+        self.by_uid.remove(&alias.uid);
+        if let Some(names) = self.by_name.get_mut(&alias.namespace) {
+            names.remove(&alias.name);
+            if names.is_empty() {
+                self.by_name.remove(&alias.namespace);
+            }
+        }
+        if let Some(names) = self.by_key.get_mut(&alias.key) {
+            names.remove(&(alias.namespace.clone(), alias.name.clone()));
+            if names.is_empty() {
+                self.by_key.remove(&alias.key);
+            }
+        }
+    }
+
+    fn count_of(&self, key: &KeyId) -> usize {
+        self.by_key.get(key).map_or(0, OrdSet::len)
+    }
+
+    /// Returns whether the indexes by name and by key hold exactly these aliases.
+    pub(crate) fn are_found(&self) -> bool {
+        let is_found = |(uid, alias): (&u64, &Arc<Alias>)| {
+            let name = (alias.namespace.clone(), alias.name.clone());
+            alias.uid == *uid
+                && self.by_name.get(&alias.namespace).and_then(|names| names.get(&alias.name)) == Some(uid)
+                && self.by_key.get(&alias.key).is_some_and(|names| names.contains(&name))
+        };
+        let named: usize = self.by_name.values().map(OrdMap::len).sum();
+        let of_keys: usize = self.by_key.values().map(OrdSet::len).sum();
+        self.by_uid.iter().all(is_found)
+            && [named, of_keys].iter().all(|count| *count == self.by_uid.len())
+            && self.by_name.values().all(|names| !names.is_empty())
+            && self.by_key.values().all(|names| !names.is_empty())
+    }
+}
+
+impl State {
+    /// The alias of that name.
+    pub fn alias(&self, namespace: &Namespace, name: &AliasName) -> Option<&Arc<Alias>> {
+        self.keys.aliases.of_name(namespace, name)
+    }
+
+    /// The key that an alias names.
+    pub fn key_of_alias(&self, namespace: &Namespace, name: &AliasName) -> Option<&Arc<EncryptionKey>> {
+        self.keys.by_id.get(&self.alias(namespace, name)?.key)
+    }
+
+    /// The aliases of an account in a region behind a name, in the order of their names.
+    pub fn aliases<'a>(
+        &'a self,
+        namespace: &Namespace,
+        after: Option<&AliasName>,
+    ) -> impl Iterator<Item = &'a Arc<Alias>> + use<'a> {
+        let range = (after.map_or(Bound::Unbounded, |name| Bound::Excluded(name.clone())), Bound::Unbounded);
+        let names = self.keys.aliases.by_name.get(namespace).map(|names| names.range(range));
+        names.into_iter().flatten().filter_map(|(_, uid)| self.keys.aliases.by_uid.get(uid))
+    }
+
+    /// The aliases of a key behind a name, in the order of regions and names.
+    pub fn aliases_of<'a>(
+        &'a self,
+        key: &KeyId,
+        after: Option<(&Namespace, &AliasName)>,
+    ) -> impl Iterator<Item = &'a Arc<Alias>> + use<'a> {
+        let behind = |(namespace, name): (&Namespace, &AliasName)| Bound::Excluded((namespace.clone(), name.clone()));
+        let range = (after.map_or(Bound::Unbounded, behind), Bound::Unbounded);
+        let names = self.keys.aliases.by_key.get(key).map(|names| names.range(range));
+        names.into_iter().flatten().filter_map(|(namespace, name)| self.alias(namespace, name))
+    }
+
+    pub(crate) fn alias_unchanged_since(&self, namespace: &Namespace, name: &AliasName, decided_at: u64) -> bool {
+        self.alias(namespace, name).is_some_and(|alias| alias.changed_at <= decided_at)
+    }
+
+    pub(crate) fn create_alias(&mut self, index: u64, command: CreateAlias) -> Outcome {
+        let CreateAlias { namespace, name, key } = command;
+        self.can_be_named(&namespace, &name, key)?;
+        if self.alias(&namespace, &name).is_some() {
+            return Err(KeyRefusal::AliasExists.into());
+        }
+        self.add_alias(index, namespace, name, key);
+        self.note_renamed(index, key);
+        Ok(Applied::KeyChanged { key })
+    }
+
+    pub(crate) fn update_alias(&mut self, index: u64, command: UpdateAlias) -> Outcome {
+        let UpdateAlias { namespace, name, key } = command;
+        if name.is_reserved() {
+            return Err(KeyRefusal::AliasReserved.into());
+        }
+        let alias = self.alias(&namespace, &name).ok_or(Refusal::Conflict)?.clone();
+        self.must_take_names(&namespace, key)?;
+        if alias.key != key {
+            self.can_be_named(&namespace, &name, key)?;
+            let updated = Alias { key, updated: self.time, changed_at: index, ..alias.as_ref().clone() };
+            self.keys.aliases.put(updated);
+            self.note_renamed(index, alias.key);
+            self.note_renamed(index, key);
+        }
+        Ok(Applied::KeyChanged { key })
+    }
+
+    pub(crate) fn delete_alias(&mut self, index: u64, command: &DeleteAlias) -> Outcome {
+        if command.name.is_reserved() {
+            return Err(KeyRefusal::AliasReserved.into());
+        }
+        let alias = self.alias(&command.namespace, &command.name).ok_or(Refusal::Conflict)?.clone();
+        self.keys.aliases.remove(&alias);
+        self.note_renamed(index, alias.key);
+        Ok(Applied::KeyChanged { key: alias.key })
+    }
+
+    /// Has decisions on a key be made again whose aliases have changed: policies may look at them.
+    fn note_renamed(&mut self, index: u64, key: KeyId) {
+        let Some(key) = self.keys.by_id.get(&key) else { return };
+        let narrowed_at = if key.policy_looks_at_labels() { index } else { key.narrowed_at };
+        let next = EncryptionKey { tagged_at: index, narrowed_at, ..key.as_ref().clone() };
+        self.put_key(next);
+    }
+
+    /// Adds an alias whose name is free.
+    pub(super) fn add_alias(&mut self, index: u64, namespace: Namespace, name: AliasName, key: KeyId) {
+        let uid = self.draw_uid();
+        let alias = Alias { uid, namespace, name, key, created: self.time, updated: self.time, changed_at: index };
+        self.keys.aliases.put(alias);
+    }
+
+    /// Takes its names from a key that is gone.
+    pub(super) fn drop_aliases_of(&mut self, key: &KeyId) {
+        let names: Vec<_> = self.aliases_of(key, None).cloned().collect();
+        names.iter().for_each(|alias| self.keys.aliases.remove(alias));
+    }
+
+    /// Refuses a key that customers may not name, also if it has the name already.
+    fn must_take_names(&self, namespace: &Namespace, key: KeyId) -> Result<(), Refusal> {
+        let found = self.keys.by_id.get(&key).filter(|key| key.is_found_in(namespace)).ok_or(Refusal::Conflict)?;
+        if found.manager == KeyManager::Service {
+            return Err(KeyRefusal::OfTheService.into());
+        }
+        if let KeyState::PendingDeletion { .. } = found.state {
+            return Err(KeyRefusal::PendingDeletion.into());
+        }
+        Ok(())
+    }
+
+    /// Refuses a name that customers may not give, to a key that may not have one more.
+    fn can_be_named(&self, namespace: &Namespace, name: &AliasName, key: KeyId) -> Result<(), Refusal> {
+        if name.is_reserved() {
+            return Err(KeyRefusal::AliasReserved.into());
+        }
+        self.must_take_names(namespace, key)?;
+        if self.keys.aliases.count_of(&key) >= self.quota(Quota::AliasesPerKey) {
+            return Err(KeyRefusal::AliasQuota.into());
+        }
+        Ok(())
+    }
+}
+
+impl Stored for Alias {
+    type Key = u64;
+    const IN_ORDER: bool = true;
+
+    fn key(&self) -> u64 {
+        self.uid
+    }
+
+    fn number(&self) -> u64 {
+        self.uid
+    }
+
+    fn check(&self, state: &State) -> Check {
+        let is_named = state.keys.by_id.get(&self.key).is_some_and(|key| key.is_found_in(&self.namespace));
+        ensure(is_named, "names no key")?;
+        let is_in_order = self.created <= self.updated && self.updated <= state.time;
+        ensure(is_in_order, "has dates that contradict each other")
+    }
+}

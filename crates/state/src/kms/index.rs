@@ -1,0 +1,117 @@
+//! Indexes of keys, beside the map by id.
+
+use std::ops::Bound;
+use std::sync::Arc;
+
+use imbl::{OrdMap, OrdSet};
+use types::{AccountId, KeyId, Namespace, Region, Timestamp};
+
+use super::key::{EncryptionKey, KeyManager};
+use crate::state::State;
+use crate::store::multimap::merged;
+
+/// Indexes that are made of the keys, and kept nowhere else.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct KeyIndex {
+    /// The keys of an account in a region, and those that are found in every one.
+    listed: OrdMap<(AccountId, Option<Region>), OrdSet<KeyId>>,
+    /// Keys of `listed` that the service manages.
+    of_service: OrdMap<(AccountId, Option<Region>), OrdSet<KeyId>>,
+    /// Keys with a deletion window, by its end.
+    going: OrdSet<(Timestamp, KeyId)>,
+    /// Keys that rotate by themselves, by the next time.
+    rotating: OrdSet<(Timestamp, KeyId)>,
+}
+
+impl KeyIndex {
+    pub(crate) fn of_keys<'a>(keys: impl Iterator<Item = &'a Arc<EncryptionKey>>) -> Self {
+        let mut index = Self::default();
+        keys.for_each(|key| index.insert(key));
+        index
+    }
+
+    fn insert(&mut self, key: &EncryptionKey) {
+        self.listed.entry(key.place()).or_default().insert(key.id);
+        if key.manager == KeyManager::Service {
+            self.of_service.entry(key.place()).or_default().insert(key.id);
+        }
+        if let Some(end) = key.deletion_date() {
+            self.going.insert((end, key.id));
+        }
+        if let Some(next) = key.next_rotation() {
+            self.rotating.insert((next, key.id));
+        }
+    }
+
+    fn remove(&mut self, key: &EncryptionKey) {
+        let place = key.place();
+        for keys in [&mut self.listed, &mut self.of_service] {
+            if let Some(there) = keys.get_mut(&place) {
+                there.remove(&key.id);
+                if there.is_empty() {
+                    keys.remove(&place);
+                }
+            }
+        }
+        if let Some(end) = key.deletion_date() {
+            self.going.remove(&(end, key.id));
+        }
+        if let Some(next) = key.next_rotation() {
+            self.rotating.remove(&(next, key.id));
+        }
+    }
+}
+
+impl State {
+    /// The keys that an account finds in a region, behind an id, in the order of their ids.
+    pub fn keys_in<'a>(
+        &'a self,
+        namespace: &Namespace,
+        after: Option<&KeyId>,
+    ) -> impl Iterator<Item = &'a Arc<EncryptionKey>> + use<'a> {
+        let range = (after.map_or(Bound::Unbounded, |id| Bound::Excluded(*id)), Bound::Unbounded);
+        let listed = |region| {
+            let ids = self.keys.index.listed.get(&(namespace.account, region)).map(|ids| ids.range(range));
+            ids.into_iter().flatten()
+        };
+        let ids = merged(listed(Some(namespace.region.clone())), listed(None));
+        ids.filter_map(|id| self.keys.by_id.get(id))
+    }
+
+    /// The keys of an account in all regions.
+    pub(super) fn keys_of(&self, account: AccountId) -> impl Iterator<Item = &Arc<EncryptionKey>> {
+        let places = self.keys.index.listed.range((account, None)..).take_while(move |((of, _), _)| *of == account);
+        places.flat_map(|(_, ids)| ids).filter_map(|id| self.keys.by_id.get(id))
+    }
+
+    /// The keys whose deletion windows end at that moment or before, the first one first.
+    pub fn keys_due(&self, at: Timestamp) -> impl Iterator<Item = KeyId> {
+        self.keys.index.going.range(..=(at, KeyId([u8::MAX; 16]))).map(|(_, id)| *id)
+    }
+
+    /// The keys whose rotations are due at that moment, the first one first.
+    pub fn rotations_due(&self, at: Timestamp) -> impl Iterator<Item = KeyId> {
+        self.keys.index.rotating.range(..=(at, KeyId([u8::MAX; 16]))).map(|(_, id)| *id)
+    }
+
+    /// Number of keys that an account manages in a region.
+    pub(super) fn customer_key_count(&self, namespace: &Namespace) -> usize {
+        let place = (namespace.account, Some(namespace.region.clone()));
+        let count = |keys: &OrdMap<_, OrdSet<KeyId>>| keys.get(&place).map_or(0, OrdSet::len);
+        count(&self.keys.index.listed).saturating_sub(count(&self.keys.index.of_service))
+    }
+
+    /// Adds a key, or puts it in the place of itself as it was.
+    pub(crate) fn put_key(&mut self, key: EncryptionKey) {
+        let key = Arc::new(key);
+        if let Some(before) = self.keys.by_id.put(key.clone()) {
+            self.keys.index.remove(&before);
+        }
+        self.keys.index.insert(&key);
+    }
+
+    pub(super) fn remove_key(&mut self, key: &EncryptionKey) {
+        self.keys.by_id.remove(&key.id);
+        self.keys.index.remove(key);
+    }
+}

@@ -1,0 +1,196 @@
+//! The keys that a command was decided on, and whether they are still what they were.
+//!
+//! Revoking access to a key makes every write void that was decided earlier: `apply` answers Conflict if the key has
+//! wrapped the data key of the write, or has unwrapped one for a secret that gets another key, and the service decides
+//! again. So nothing is written under a key, and no data key leaves it, after its disabling was acknowledged. An alias
+//! by which a request has named a key belongs to its basis too.
+//!
+//! A change that only gives access, or only describes, does not count, and neither does the end of another principal's
+//! grant, of which a key remembers the last ones: a stream of such changes would keep writes from ever being applied.
+//! Tags and aliases count for users and roles, and for root where the policy of the key looks at them. A command that
+//! changes the key itself is void after every other change of the key.
+
+use std::iter;
+
+use types::{AliasName, KeyId, Namespace, Principal, SecretArn};
+
+use super::alias::{CreateAlias, UpdateAlias};
+use super::command::ChangeKey;
+use super::replica_wraps::{VersionWraps, WrapForReplica};
+use super::rewrap::RewrapDataKeys;
+use crate::command::{Command, CreateSecret, PutSecretValue, UpdateSecret};
+use crate::outcome::Refusal;
+use crate::secrets::replication::{ReplicaRegion, ReplicateSecretToRegions};
+use crate::secrets::secret::SealedValue;
+use crate::state::State;
+
+impl State {
+    /// Returns whether the keys and aliases that a command was decided on are what they were at that index.
+    pub(crate) fn keys_unchanged_since(&self, command: &Command, principal: &Principal, decided_at: u64) -> bool {
+        let key_of_secret_holds = match command {
+            Command::PutSecretValue(command) => self.key_of_secret_unchanged_since(&command.target, decided_at),
+            Command::UpdateSecret(command) if command.value.is_some() || command.kms_key_id.is_some() => {
+                self.key_of_secret_unchanged_since(&command.target, decided_at)
+            }
+            // Nor are the regions that it is replicated to others than those that were seen.
+            Command::ReplicateSecretToRegions(command) => {
+                self.key_of_secret_unchanged_since(&command.target, decided_at)
+            }
+            _ => true,
+        };
+        let Uses { rewrap, replicas, .. } = command.uses();
+        let mut wraps = rewrap.into_iter().chain(replicas.iter().filter_map(|to| to.wraps.as_ref()));
+        key_of_secret_holds
+            && self.aliases_unchanged_since(command, principal, decided_at)
+            && wraps.all(|wraps| self.unopened_unchanged_since(wraps, decided_at))
+            && keys_of(command).all(|key| match is_about_keys(command) {
+                true => self.key_unchanged_since(key, principal, decided_at),
+                false => self.keys.by_id.get(key).is_some_and(|key| key.is_usable_as_since(principal, decided_at)),
+            })
+    }
+
+    /// Returns whether the aliases that a command changes, or by which its request has named keys, are what they were.
+    fn aliases_unchanged_since(&self, command: &Command, principal: &Principal, decided_at: u64) -> bool {
+        let holds = |namespace: &Namespace, name: Option<&AliasName>| {
+            name.is_none_or(|name| self.alias_unchanged_since(namespace, name, decided_at))
+        };
+        // A secret that is gone is refused for that.
+        let in_region_of = |secret: &SecretArn, name: Option<&AliasName>| {
+            self.secret_by_arn(secret).is_none_or(|secret| holds(&secret.namespace, name))
+        };
+        // To take a name from a key is a change of that key.
+        let with_its_key = |namespace: &Namespace, name: &AliasName| {
+            let key_holds = |key| self.key_unchanged_since(key, principal, decided_at);
+            holds(namespace, Some(name)) && self.alias(namespace, name).is_some_and(|alias| key_holds(&alias.key))
+        };
+        let own_holds = match command {
+            Command::UpdateAlias(command) => with_its_key(&command.namespace, &command.name),
+            Command::DeleteAlias(command) => with_its_key(&command.namespace, &command.name),
+            Command::CreateSecret(command) => holds(&command.namespace, command.key_alias.as_ref()),
+            Command::UpdateSecret(command) => in_region_of(&command.target, command.key_alias.as_ref()),
+            _ => true,
+        };
+        let account = match command {
+            Command::CreateSecret(command) => Some(command.namespace.account),
+            Command::ReplicateSecretToRegions(command) => {
+                self.secret_by_arn(&command.target).map(|secret| secret.namespace.account)
+            }
+            _ => None,
+        };
+        own_holds
+            && account.is_none_or(|account| {
+                let there = |to: &ReplicaRegion| Namespace { account, region: to.region.clone() };
+                command.uses().replicas.iter().all(|to| holds(&there(to), to.key_alias.as_ref()))
+            })
+    }
+
+    /// Returns whether the secret is under the same key as at that index, so that a value that was sealed then still
+    /// fits.
+    fn key_of_secret_unchanged_since(&self, secret: &SecretArn, decided_at: u64) -> bool {
+        self.secret_by_arn(secret).is_none_or(|secret| secret.key_changed_at <= decided_at)
+    }
+
+    /// Refuses a command that has a key wrap something which it may not wrap now.
+    pub(crate) fn keys_of_values_are_enabled(&self, command: &Command) -> Result<(), Refusal> {
+        if is_about_keys(command) { Ok(()) } else { keys_of(command).try_for_each(|key| self.must_be_enabled(key)) }
+    }
+}
+
+/// The keys that a command uses.
+#[derive(Default)]
+pub(crate) struct Uses<'a> {
+    /// A key that it is about.
+    named: Option<&'a KeyId>,
+    value: Option<&'a SealedValue>,
+    rewrap: Option<&'a VersionWraps>,
+    /// The replicas that it makes.
+    replicas: &'a [ReplicaRegion],
+    for_replica: Option<&'a WrapForReplica>,
+}
+
+/// A command that has a key wrap something, or changes a key.
+pub(crate) trait UsesKeys {
+    /// The keys that the command uses.
+    fn uses(&self) -> Uses<'_>;
+}
+
+impl UsesKeys for CreateSecret {
+    fn uses(&self) -> Uses<'_> {
+        Uses { value: self.value.as_ref(), replicas: &self.add_replicas.regions, ..Uses::default() }
+    }
+}
+
+impl UsesKeys for PutSecretValue {
+    fn uses(&self) -> Uses<'_> {
+        Uses { value: Some(&self.value), ..Uses::default() }
+    }
+}
+
+impl UsesKeys for UpdateSecret {
+    fn uses(&self) -> Uses<'_> {
+        Uses { value: self.value.as_ref(), rewrap: self.rewrap.as_ref(), ..Uses::default() }
+    }
+}
+
+impl UsesKeys for ReplicateSecretToRegions {
+    fn uses(&self) -> Uses<'_> {
+        Uses { replicas: &self.add.regions, ..Uses::default() }
+    }
+}
+
+impl UsesKeys for RewrapDataKeys {
+    fn uses(&self) -> Uses<'_> {
+        Uses { named: Some(&self.to.key), ..Uses::default() }
+    }
+}
+
+impl UsesKeys for WrapForReplica {
+    fn uses(&self) -> Uses<'_> {
+        Uses { for_replica: Some(self), ..Uses::default() }
+    }
+}
+
+impl UsesKeys for ChangeKey {
+    fn uses(&self) -> Uses<'_> {
+        Uses { named: Some(&self.key), ..Uses::default() }
+    }
+}
+
+impl UsesKeys for CreateAlias {
+    fn uses(&self) -> Uses<'_> {
+        Uses { named: Some(&self.key), ..Uses::default() }
+    }
+}
+
+impl UsesKeys for UpdateAlias {
+    fn uses(&self) -> Uses<'_> {
+        Uses { named: Some(&self.key), ..Uses::default() }
+    }
+}
+
+/// Returns whether a command changes keys or their names, and has no key wrap anything.
+const fn is_about_keys(command: &Command) -> bool {
+    matches!(command, Command::ChangeKey(_) | Command::CreateAlias(_) | Command::UpdateAlias(_))
+}
+
+/// Keys that must be there for a command, as they were when it was decided.
+fn keys_of(command: &Command) -> impl Iterator<Item = &KeyId> {
+    let Uses { named, value, rewrap, replicas, for_replica } = command.uses();
+    let wraps = rewrap.into_iter().chain(replicas.iter().filter_map(|to| to.wraps.as_ref()));
+    let wrapped = wraps.flat_map(wrapping).chain(for_replica.into_iter().flat_map(wrapping_later));
+    named.into_iter().chain(value.into_iter().flat_map(sealing)).chain(wrapped)
+}
+
+fn sealing(value: &SealedValue) -> impl Iterator<Item = &KeyId> {
+    iter::once(&value.key).chain(value.replica_wraps.iter().map(|wrap| &wrap.by.key))
+}
+
+/// The keys that have opened or wrapped a data key.
+fn wrapping(wraps: &VersionWraps) -> impl Iterator<Item = &KeyId> {
+    let opened = wraps.versions.iter().filter(|wrap| wrap.wrapped_key.is_some());
+    iter::once(&wraps.by.key).chain(opened.map(|wrap| &wrap.from.key))
+}
+
+fn wrapping_later(command: &WrapForReplica) -> impl Iterator<Item = &KeyId> {
+    iter::once(&command.by.key).chain(command.wraps.iter().map(|wrap| &wrap.from.key))
+}

@@ -1,0 +1,53 @@
+//! A state for another cluster, which must not touch anything that the first one works with.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use crate::cluster::keyring::{Reseal, Resealed};
+use crate::iam::sign_in::SignIns;
+use crate::rotation::config::Rotation;
+use crate::rotation::job::Rotations;
+use crate::secrets::secret::Secret;
+use crate::state::State;
+use crate::store::table::Table;
+
+impl State {
+    /// Gives the state to another cluster, whose barrier has sealed the keys again.
+    ///
+    /// No access key or password is in force there, and nothing is rotated, replicated or sent. A founding has to follow.
+    #[must_use]
+    pub fn for_another_cluster(mut self, keys: Vec<Resealed>) -> Self {
+        self.reseal(0, Reseal { keys });
+        self.deactivate_access_keys();
+        self.end_rotations();
+        self.end_replication();
+        self.end_notifications();
+        self.sign_ins = SignIns::default();
+        self.trails = Table::default();
+        (self.keyring, self.founding) = (None, None);
+        (self.backup_schedule, self.backup_progress) = (None, None);
+        self
+    }
+
+    fn end_rotations(&mut self) {
+        let rotates = |secret: &&Arc<Secret>| secret.rotation.as_ref().is_some_and(|rotation| rotation.enabled);
+        let rotated: Vec<_> = self.secrets.values().filter(rotates).cloned().collect();
+        for secret in rotated {
+            let ended = |rotation: &Arc<Rotation>| Arc::new(Rotation { enabled: false, ..rotation.as_ref().clone() });
+            let rotation = secret.rotation.as_ref().map(ended);
+            self.replace(Secret { rotation, ..secret.as_ref().clone() });
+        }
+        self.rotations = Rotations::default();
+    }
+
+    fn end_replication(&mut self) {
+        let primaries: BTreeSet<_> = self.replicas.by_uid.values().map(|replica| replica.primary).collect();
+        for primary in primaries {
+            self.drop_replicas_of(primary);
+            let Some(mut secret) = self.secrets.get(&primary).map(|secret| secret.as_ref().clone()) else { continue };
+            if secret.retain_wraps(|_| false) {
+                self.replace(secret);
+            }
+        }
+    }
+}

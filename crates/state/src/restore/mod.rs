@@ -1,0 +1,6 @@
+//! Transformations that a restore applies to a saved state: starting a new epoch, preserving later revocations, and
+//! cloning the state into an independent cluster.
+
+pub(crate) mod clone;
+pub(crate) mod epoch;
+pub(crate) mod revocations;

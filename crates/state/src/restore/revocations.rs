@@ -1,0 +1,249 @@
+//! The way back to the secrets of an earlier state, on which what has ended since stays ended.
+//!
+//! A backup of last night has access keys that were deleted in the morning. So a restored state takes its secrets from
+//! the backup that was asked for, and all that decides about access from the newest one that can be read: accounts,
+//! identities, policies, keys. A key that was destroyed stays so, and its secrets cannot be read.
+
+use std::collections::BTreeMap;
+use std::iter;
+use std::sync::Arc;
+
+use types::AccountId;
+
+use crate::iam::account::AccountState;
+use crate::iam::credential::Parent;
+use crate::iam::sign_in::LoginProfile;
+use crate::iam::{AccessKey, MfaDevice};
+use crate::kms::EncryptionKey;
+use crate::secrets::resource_policy::ResourcePolicy;
+use crate::secrets::secret::{Secret, SecretUid};
+use crate::state::State;
+use crate::store::builder::{StateBuilder, UnexpectedRecord};
+use crate::store::record::{Counters, Record, RecordKey, RecordKind};
+use crate::store::table::{Each, Rows, Stored, Table};
+
+/// Numbers of things that an earlier state lets in, and a later one does not.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Ended {
+    /// Accounts that were closed.
+    pub accounts: usize,
+    /// Users that were deleted.
+    pub users: usize,
+    /// Roles that were deleted.
+    pub roles: usize,
+    /// Access keys that were deleted or deactivated.
+    pub access_keys: usize,
+    /// Certificate names that are bound to nobody any more.
+    pub bindings: usize,
+    /// Passwords that were changed or deleted.
+    pub passwords: usize,
+    /// MFA devices that were deactivated.
+    pub mfa_devices: usize,
+    /// Identity providers that were deleted.
+    pub identity_providers: usize,
+    /// Encryption keys that were destroyed.
+    pub encryption_keys: usize,
+}
+
+impl State {
+    /// Counts what has ended since an earlier state.
+    pub fn ended_since(&self, earlier: &Self) -> Ended {
+        let (now, then) = (&self.identities, &earlier.identities);
+        let is_closed = |id: &&AccountId| earlier.is_open(**id) && !self.is_open(**id);
+        let is_active = |key: &AccessKey| now.access_keys.get(&key.id).is_some_and(|now| now.active);
+        let lets_nobody_in = |key: &&Arc<AccessKey>| key.active && !is_active(key);
+        let is_replaced =
+            |profile: &&Arc<LoginProfile>| !self.is_unrevoked(&Parent::Password(profile.user), profile.changed_at);
+        let is_deactivated = |device: &&Arc<MfaDevice>| {
+            device.enabled.is_some() && self.mfa_device(&device.serial).and_then(|now| now.enabled) != device.enabled
+        };
+        Ended {
+            accounts: earlier.accounts.keys().filter(is_closed).count(),
+            users: gone(&now.users, &then.users),
+            roles: gone(&now.roles, &then.roles),
+            access_keys: then.access_keys.values().filter(lets_nobody_in).count(),
+            bindings: gone(&now.bindings, &then.bindings),
+            passwords: earlier.sign_ins.profiles.values().filter(is_replaced).count(),
+            mfa_devices: then.mfa_devices.values().filter(is_deactivated).count(),
+            identity_providers: gone(&now.oidc_providers, &then.oidc_providers),
+            encryption_keys: gone(&self.keys.by_id, &earlier.keys.by_id),
+        }
+    }
+
+    /// This state with the secrets of an earlier one, with their replicas and rotations. It must descend from that one:
+    /// see [`Self::descends_from`]. So no number was given twice, and every key that is there still has all its
+    /// material.
+    ///
+    /// # Errors
+    /// [`UnexpectedRecord`] if the two do not fit together.
+    pub fn with_secrets_of(&self, earlier: &Self) -> Result<Self, UnexpectedRecord> {
+        let way = WayBack::new(self, earlier);
+        let mut builder = StateBuilder::default();
+        for (key, record) in RecordKind::all().flat_map(|kind| way.records(kind)) {
+            builder.push(key, record)?;
+        }
+        let mut state = builder.finish()?;
+        state.rewrap_as_of(earlier);
+        Ok(state)
+    }
+
+    /// Number of the access keys that are in force.
+    pub fn active_access_keys(&self) -> usize {
+        self.identities.access_keys.values().filter(|key| key.active).count()
+    }
+
+    /// Has data keys wrapped anew that the earlier state had under older material of their keys.
+    fn rewrap_as_of(&mut self, earlier: &Self) {
+        let was_done = |key: &EncryptionKey| {
+            let then = earlier.encryption_key(&key.id).and_then(|then| earlier.rewrap_job(then));
+            then.is_some_and(|job| job.material == key.newest_material() && job.finished.is_some())
+        };
+        let is_stale = |key: &&Arc<EncryptionKey>| key.newest_material() > 1 && !was_done(key);
+        let stale: Vec<_> = self.keys.by_id.values().filter(is_stale).cloned().collect();
+        stale.iter().for_each(|key| self.begin_rewrap(key));
+    }
+}
+
+/// Number of the records that were there and are not.
+fn gone<R: Stored>(now: &Table<R>, then: &Table<R>) -> usize {
+    then.keys().filter(|key| !now.contains_key(*key)).count()
+}
+
+/// Two states on their way into one.
+struct WayBack<'a> {
+    newest: &'a State,
+    earlier: &'a State,
+    policies: BTreeMap<SecretUid, ResourcePolicy>,
+}
+
+impl<'a> WayBack<'a> {
+    fn new(newest: &'a State, earlier: &'a State) -> Self {
+        let mut way = Self { newest, earlier, policies: BTreeMap::new() };
+        way.policies = way.policies();
+        way
+    }
+
+    /// The records of a kind in the order of their keys.
+    fn records(&self, kind: RecordKind) -> Each<'_, (RecordKey, Record)> {
+        match kind {
+            RecordKind::Counters => Box::new(iter::once(self.counters())),
+            RecordKind::Secret => Box::new(self.secrets().map(|secret| Record::secret(secret))),
+            RecordKind::Version => Box::new(self.secrets().flat_map(|secret| {
+                secret.versions.iter().map(move |entry| Record::version(secret.uid, &entry.version))
+            })),
+            RecordKind::Replica => self.of_kept_secrets(&self.earlier.replicas.by_uid, |replica| replica.primary),
+            RecordKind::RotationJob => self.of_kept_secrets(&self.earlier.rotations.jobs, |job| job.secret),
+            RecordKind::PastRotations => self.of_kept_secrets(&self.earlier.past_rotations, |past| past.secret),
+            RecordKind::ResourcePolicy => Box::new(self.policies.iter().map(move |(secret, policy)| {
+                (RecordKey::numbered(kind, secret.0), Record::ResourcePolicy(Arc::new(policy.clone())))
+            })),
+            // The memory of a life that has ended.
+            RecordKind::Proposal | RecordKind::NodeBoot | RecordKind::History | RecordKind::GoneSecret => {
+                Box::new(iter::empty())
+            }
+            // Each kind is named, so that a new one cannot come from the wrong state unnoticed.
+            RecordKind::Cluster
+            | RecordKind::AccessKey
+            | RecordKind::Binding
+            | RecordKind::EncryptionKey
+            | RecordKind::Alias
+            | RecordKind::Grant
+            | RecordKind::DestroyedKey
+            | RecordKind::Rewrap
+            | RecordKind::Keyring
+            | RecordKind::User
+            | RecordKind::Group
+            | RecordKind::Role
+            | RecordKind::ManagedPolicy
+            | RecordKind::LastUse
+            | RecordKind::Quotas
+            | RecordKind::MfaDevice
+            | RecordKind::OidcProvider
+            | RecordKind::Account
+            | RecordKind::Rotator
+            | RecordKind::TrailAnchors
+            | RecordKind::Upgrade
+            | RecordKind::Authority
+            | RecordKind::NodeCertificates
+            | RecordKind::ClientAuthorities
+            | RecordKind::Founding
+            | RecordKind::BackupSchedule
+            | RecordKind::BackupProgress
+            | RecordKind::Alarm
+            | RecordKind::AlarmEvent
+            | RecordKind::Topic
+            | RecordKind::Notice
+            | RecordKind::MetricFilter
+            | RecordKind::Series
+            | RecordKind::Points
+            | RecordKind::Meter
+            | RecordKind::Usage
+            | RecordKind::Stretch
+            | RecordKind::Trial
+            | RecordKind::LoginProfile
+            | RecordKind::EndedSession => self.newest.records_of(kind),
+        }
+    }
+
+    fn counters(&self) -> (RecordKey, Record) {
+        let (newest, earlier) = (self.newest, self.earlier);
+        let counters = Counters {
+            time: newest.time.max(earlier.time),
+            next_uid: newest.next_uid.max(earlier.next_uid),
+            forgotten_through: newest.last_index().max(earlier.last_index()),
+        };
+        (RecordKey::single(RecordKind::Counters), Record::Counters(counters))
+    }
+
+    fn secrets(&self) -> impl Iterator<Item = &Arc<Secret>> + Send {
+        self.earlier.secrets.values().filter(move |secret| self.is_kept(secret))
+    }
+
+    /// The newest policies of the secrets that are still there, and the earlier ones of the others.
+    fn policies(&self) -> BTreeMap<SecretUid, ResourcePolicy> {
+        let of = |state: &'a State, policy: &ResourcePolicy, other: &'a State| {
+            let secret = state.secrets.get(&policy.secret)?;
+            Some((secret, other.secret_by_arn(&secret.arn).filter(|found| !other.is_replica(found))))
+        };
+        let mut policies = BTreeMap::new();
+        let mut take = |secret: &Arc<Secret>, policy: &ResourcePolicy| {
+            if self.is_kept(secret) {
+                policies.insert(secret.uid, ResourcePolicy { secret: secret.uid, ..policy.clone() });
+            }
+        };
+        for policy in self.earlier.policies.values() {
+            if let Some((secret, None)) = of(self.earlier, policy, self.newest) {
+                take(secret, policy);
+            }
+        }
+        for policy in self.newest.policies.values() {
+            if let Some((_, Some(secret))) = of(self.newest, policy, self.earlier) {
+                take(secret, policy);
+            }
+        }
+        policies
+    }
+
+    /// The records of an earlier table whose secrets are kept.
+    fn of_kept_secrets<R: Stored>(
+        &self,
+        table: &Table<R>,
+        secret_of: fn(&R) -> SecretUid,
+    ) -> Each<'static, (RecordKey, Record)> {
+        let is_kept =
+            |record: &R| self.earlier.secrets.get(&secret_of(record)).is_some_and(|secret| self.is_kept(secret));
+        let mut kept = table.clone();
+        for record in table.values().filter(|record| !is_kept(record)) {
+            kept.remove(&record.key());
+        }
+        kept.records()
+    }
+
+    /// Returns whether the account of a secret still has its data.
+    fn is_kept(&self, secret: &Secret) -> bool {
+        let account = secret.namespace.account;
+        let has_data = |state| matches!(state, AccountState::Open | AccountState::Closed { .. });
+        self.newest.is_first_account(account)
+            || self.newest.accounts.get(&account).is_some_and(|account| has_data(account.state))
+    }
+}

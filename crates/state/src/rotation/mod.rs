@@ -1,0 +1,5 @@
+//! Secret rotation: each secret's configuration, the rotations in progress, and the registered rotators.
+
+pub(crate) mod config;
+pub(crate) mod job;
+pub(crate) mod rotator;

@@ -1,0 +1,633 @@
+//! Replicas of secrets in other regions of the cluster.
+//!
+//! A replica has a record that names its primary and holds only what is its own: its number, its region, its key and
+//! the days of its reads. All else is the primary's. The secret that a request finds in the replica's region is made of
+//! the two records, in memory, in the command that changes either. It is not stored, so it cannot drift, and it is
+//! found like every other secret.
+//!
+//! Its values are the primary's too, sealed under the primary's ARN. Each of their data keys has a wrap by the
+//! replica's own key (`keys/region_wraps.rs`), so a change of one region's key has its effect in that region alone.
+//!
+//! A replica that is promoted gets a copy of the versions, each with the ARN that it is sealed under. It gets no
+//! version that only a key of the primary opens: disabling its own key must shut all that it has.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use imbl::{OrdMap, OrdSet};
+use types::{
+    AliasName, ApiError, ErrorCode, KeyId, Namespace, Principal, Region, SecretArn, SecretName, Timestamp, VersionId,
+};
+
+use crate::cluster::quotas::Quota;
+use crate::command::{Access, Command};
+use crate::invariants::{BrokenInvariant, require};
+use crate::kms::VersionWraps;
+use crate::outcome::{Applied, Outcome, Refusal};
+use crate::refusals::{not_on_a_replica, only_on_a_replica, replica_quota};
+use crate::secrets::secret::{KmsKeyId, Secret, SecretUid, Version, VersionEntry};
+use crate::secrets::versions::Versions;
+use crate::state::State;
+use crate::store::record::{RecordKey, RecordKind};
+use crate::store::table::{Check, Stored, Table, ensure};
+
+/// Status of a replica.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ReplicaStatus {
+    /// The replica is there, and shows the same as the primary.
+    InSync,
+    /// The replica was not made: its region had a secret of that name.
+    NameTaken,
+    /// The replica was not made: the key that was named for it cannot be used.
+    NoKey,
+}
+
+/// A region that a secret is, or was to be, replicated to.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Replica {
+    /// The replica's number, of the same row as those of secrets.
+    pub uid: SecretUid,
+    /// The secret that it is a replica of.
+    pub primary: SecretUid,
+    /// Region of the replica; the primary is in another one.
+    pub region: Region,
+    /// Absent for the default key.
+    pub kms_key_id: Option<KmsKeyId>,
+    /// Time when the replica was made.
+    pub created: Timestamp,
+    /// Status of the replica.
+    pub status: ReplicaStatus,
+    /// The UTC day of the last GetSecretValue in its region.
+    pub last_accessed: Option<Timestamp>,
+    /// The same by version, as far as they were read there. Sorted by part.
+    pub versions_accessed: Vec<(u64, Timestamp)>,
+}
+
+/// One region of a secret's replication, as the API shows it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RegionStatus {
+    /// The region.
+    pub region: Region,
+    /// Absent for the default key.
+    pub kms_key_id: Option<KmsKeyId>,
+    /// Status of the replica.
+    pub status: ReplicaStatus,
+    /// The UTC day of the last GetSecretValue there.
+    pub last_accessed: Option<Timestamp>,
+}
+
+/// A region that a secret is to be replicated to.
+#[derive(Clone, PartialEq, Eq)]
+pub struct ReplicaRegion {
+    /// The region.
+    pub region: Region,
+    /// Absent for the default key.
+    pub kms_key_id: Option<KmsKeyId>,
+    /// The alias that the request has named the key by; gone or of another key by now means Conflict.
+    pub key_alias: Option<AliasName>,
+    /// The versions of a secret that is there already, for a new replica or for one that gets another key. Those of a
+    /// new secret bring their wraps along.
+    pub wraps: Option<VersionWraps>,
+    /// True if the key that was named cannot be used, so that there can be no replica.
+    pub lacks_key: bool,
+}
+
+/// Regions that a secret is to be replicated to.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub struct AddReplicas {
+    /// Each region once, and none that is the secret's own.
+    pub regions: Vec<ReplicaRegion>,
+    /// Present if secrets of that name in these regions are to give way: the ones that the caller may delete. Another
+    /// secret there by now means Conflict.
+    pub force: Option<Vec<SecretArn>>,
+}
+
+/// More replicas of a secret.
+#[derive(Clone, PartialEq, Eq)]
+pub struct ReplicateSecretToRegions {
+    /// The secret, resolved by the proposer; gone by now means Conflict.
+    pub target: SecretArn,
+    /// The new regions.
+    pub add: AddReplicas,
+}
+
+/// The end of replicas of a secret.
+#[derive(Clone, PartialEq, Eq)]
+pub struct RemoveRegionsFromReplication {
+    /// The secret, resolved by the proposer; gone by now means Conflict.
+    pub target: SecretArn,
+    /// Regions to leave. Regions without a replica are passed over.
+    pub regions: Vec<Region>,
+}
+
+/// The end of a replica's dependence: it becomes a secret like every other.
+#[derive(Clone, PartialEq, Eq)]
+pub struct StopReplicationToReplica {
+    /// The replica, resolved by the proposer; gone by now means Conflict.
+    pub target: SecretArn,
+}
+
+/// All replicas, with their indexes.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Replicas {
+    pub(crate) by_uid: Table<Replica>,
+    /// Primaries with their replicas.
+    pub(crate) links: OrdSet<(SecretUid, SecretUid)>,
+    /// Replicas that have no wrap of some version: made of replicas and primaries, and kept nowhere else.
+    pub(crate) unwrapped: OrdSet<SecretUid>,
+    /// Replicas as requests find them in their regions: made of a replica and its primary, and kept nowhere else.
+    pub(crate) shown: OrdMap<SecretUid, Arc<Secret>>,
+}
+
+debug_as_name!(
+    Replica,
+    ReplicaRegion,
+    AddReplicas,
+    ReplicateSecretToRegions,
+    RemoveRegionsFromReplication,
+    StopReplicationToReplica
+);
+
+impl State {
+    /// The replicas of a secret that are there, as they are found in their regions.
+    pub fn replicas_shown(&self, primary: &Secret) -> impl Iterator<Item = &Arc<Secret>> {
+        self.replicas_of(primary.uid).filter_map(|replica| self.replicas.shown.get(&replica.uid))
+    }
+
+    /// Returns whether the secret is a replica, which takes only reads.
+    pub fn is_replica(&self, secret: &Secret) -> bool {
+        self.replicas.by_uid.contains_key(&secret.uid)
+    }
+
+    /// The primary of a replica; of every other secret itself.
+    pub fn primary(&self, secret: &Secret) -> Option<&Arc<Secret>> {
+        self.secrets.get(&self.primary_of(secret.uid))
+    }
+
+    /// The region of the primary, of a secret that is replicated or is a replica.
+    pub fn primary_region(&self, secret: &Secret) -> Option<&Region> {
+        let primary = self.primary_of(secret.uid);
+        let is_replicated = self.replicas_of(primary).next().is_some();
+        self.secrets.get(&primary).filter(|_| is_replicated).map(|primary| &primary.namespace.region)
+    }
+
+    /// The regions that a secret is replicated to, in the order in which they came. A replica shows all of its primary.
+    pub fn replication(&self, secret: &Secret) -> Vec<RegionStatus> {
+        self.regions_of(self.primary_of(secret.uid))
+    }
+
+    /// The ARN that a version's value is sealed under.
+    pub fn sealed_under<'a>(&'a self, secret: &'a Secret, version: &'a Version) -> &'a SecretArn {
+        let of_primary = || self.secrets.get(&self.primary_of(secret.uid)).map(|primary| &primary.arn);
+        version.sealed_under.as_ref().or_else(of_primary).unwrap_or(&secret.arn)
+    }
+
+    /// The number of the primary of a replica, and of every other secret its own.
+    pub(crate) fn primary_of(&self, uid: SecretUid) -> SecretUid {
+        self.replicas.by_uid.get(&uid).map_or(uid, |replica| replica.primary)
+    }
+
+    /// Refuses requests that only a primary takes.
+    ///
+    /// # Errors
+    /// InvalidParameter.
+    pub(crate) fn must_be_no_replica(&self, secret: &Secret) -> Result<(), Refusal> {
+        if self.is_replica(secret) { Err(not_on_a_replica().into()) } else { Ok(()) }
+    }
+
+    /// Returns whether a secret has replicas, of any status. Such a secret cannot be deleted.
+    pub(crate) fn is_replicated(&self, secret: &Secret) -> bool {
+        self.replicas_of(secret.uid).next().is_some()
+    }
+
+    pub(crate) fn replicate(&mut self, index: u64, command: &ReplicateSecretToRegions) -> Outcome {
+        let secret = self.live_secret(&command.target)?.clone();
+        let regions = &command.add.regions;
+        regions.iter().filter_map(|to| to.wraps.as_ref()).try_for_each(|wraps| secret.must_have_exactly(wraps))?;
+        self.must_take_replicas(&secret.namespace, &secret.name, Some(secret.uid), &command.add)?;
+        if !regions.iter().all(|to| self.may_leave_its_key(&secret, to)) {
+            // The proposer tells what is wrong with the key.
+            return Err(Refusal::Conflict);
+        }
+        if let Some(changed) = self.add_replicas(&secret, &command.add) {
+            // A watcher in another region is told of the values there, which are new to it.
+            let mut next = Secret { value_changed_at: self.change_index(), ..secret.as_ref().clone() };
+            for to in regions.iter().filter(|to| changed.contains(&to.region)) {
+                let is_there = |key: &KeyId| self.encryption_key(key).is_some();
+                to.wraps.iter().for_each(|wraps| next.add_wraps(&to.region, wraps, is_there));
+                next.key_changed_at = index;
+            }
+            self.change(next);
+        }
+        Ok(self.replicated(&secret, None))
+    }
+
+    pub(crate) fn remove_regions(&mut self, index: u64, command: &RemoveRegionsFromReplication) -> Outcome {
+        let secret = self.live_secret(&command.target)?.clone();
+        let goes = |replica: &&Arc<Replica>| command.regions.contains(&replica.region);
+        let gone: Vec<_> = self.replicas_of(secret.uid).filter(goes).cloned().collect();
+        gone.iter().for_each(|replica| self.end_replica(replica));
+        if !gone.is_empty() {
+            let mut next = secret.as_ref().clone();
+            next.retain_wraps(|region| !command.regions.contains(region));
+            next.key_changed_at = index;
+            self.change(next);
+        }
+        Ok(self.replicated(&secret, None))
+    }
+
+    /// Makes a replica a secret like every other, with the wraps of its region. A version without a label that has none
+    /// is left behind.
+    pub(crate) fn stop_replication(&mut self, index: u64, command: &StopReplicationToReplica) -> Outcome {
+        let found = self.unscheduled_secret(&command.target)?.clone();
+        let applied =
+            Applied::Written { arn: found.arn.clone(), name: found.name.clone(), version: None, stages: Vec::new() };
+        let Some(replica) = self.replicas.by_uid.get(&found.uid).cloned() else {
+            return Err(only_on_a_replica().into());
+        };
+        let primary = self.secrets.get(&replica.primary).ok_or(Refusal::Conflict)?.clone();
+        let borrowed: Vec<_> = self.borrowed_versions(&found).map(|entry| entry.version.part).collect();
+        let is_own = |entry: &&VersionEntry| !borrowed.contains(&entry.version.part);
+        if found.versions.iter().any(|entry| !is_own(&entry) && found.is_labelled(&entry.version.id)) {
+            // The proposer makes the wrap, or tells why there is none.
+            return Err(Refusal::Conflict);
+        }
+        let versions = found.versions.iter().filter(is_own).map(|entry| self.own_copy(&found, entry)).collect();
+        let promoted = Secret {
+            versions,
+            // Rotation stays with the primary.
+            rotation: None,
+            key_changed_at: index,
+            last_changed: self.time.max(found.last_changed.next()),
+            changed_at: self.change_index(),
+            ..found.as_ref().clone()
+        };
+        self.drop_replica(&replica);
+        self.index(Arc::new(promoted));
+        self.begin_stretch(found.uid);
+        self.copy_belongings(index, &primary, found.uid);
+        let mut primary = primary.as_ref().clone();
+        primary.retain_wraps(|region| *region != replica.region);
+        primary.key_changed_at = index;
+        self.change(primary);
+        Ok(applied)
+    }
+
+    /// Replicates a secret that has just been made. Wraps for a region where it has no place are dropped.
+    pub(crate) fn replicate_new(&mut self, secret: &Secret, add: &AddReplicas) {
+        let in_sync = self.add_replicas(secret, add).unwrap_or_default();
+        let mut next = secret.clone();
+        if next.retain_wraps(|region| in_sync.contains(region)) {
+            self.replace(next);
+        }
+    }
+
+    /// The answer of CreateSecret, with the regions if there are any.
+    pub(crate) fn created(&self, secret: &Secret, applied: Applied) -> Applied {
+        match applied {
+            Applied::Written { version, .. } if self.is_replicated(secret) => self.replicated(secret, version),
+            applied => applied,
+        }
+    }
+
+    /// Notes a read of a replica. No date goes back.
+    pub(crate) fn touch_replica(&mut self, access: &Access, day: Timestamp) {
+        let Some(replica) = self.replicas.by_uid.get(&access.secret) else { return };
+        let Some(primary) = self.secrets.get(&replica.primary) else { return };
+        let Some(touched) = replica.touched(&primary.versions, access.part, day) else { return };
+        let shown = Arc::new(touched.shown(primary));
+        self.replicas.shown.insert(touched.uid, shown);
+        self.replicas.by_uid.put(touched);
+    }
+
+    /// Has the replicas of a secret show what it is now.
+    pub(crate) fn refresh_replicas(&mut self, primary: &Secret) {
+        let in_sync = |replica: &&Arc<Replica>| replica.status == ReplicaStatus::InSync;
+        let replicas: Vec<_> = self.replicas_of(primary.uid).filter(in_sync).cloned().collect();
+        for replica in replicas {
+            self.replicas.shown.insert(replica.uid, Arc::new(replica.shown(primary)));
+            self.note_wraps(&replica, primary);
+        }
+    }
+
+    /// Lets the replicas be found, in a state whose secrets are all there.
+    ///
+    /// # Errors
+    /// A replica without a primary, or one whose name or ARN another secret has.
+    pub(crate) fn enter_replicas(&mut self) -> Result<(), BrokenInvariant> {
+        for replica in self.replicas.by_uid.clone().values() {
+            let key = || RecordKey::numbered(RecordKind::Replica, replica.uid.0);
+            self.replicas.links.insert((replica.primary, replica.uid));
+            let Some(primary) = self.secrets.get(&replica.primary).cloned() else {
+                return Err(BrokenInvariant { key: key(), why: "is of no secret" });
+            };
+            self.note_wraps(replica, &primary);
+            if replica.status == ReplicaStatus::InSync {
+                let shown = replica.shown(&primary);
+                let is_free = self.secret_named(&shown.namespace, &shown.name).is_none()
+                    && self.secret_by_arn(&shown.arn).is_none();
+                require(is_free, key, "has the name or the ARN of another")?;
+                self.show(shown);
+            }
+        }
+        Ok(())
+    }
+
+    /// The indexes of replicas hold nothing else.
+    pub(crate) fn invariant_replicas_are_found(&self) -> Result<(), BrokenInvariant> {
+        let mut found = self.replicas.shown.keys().chain(&self.replicas.unwrapped);
+        let holds = self.replicas.links.len() == self.replicas.by_uid.len()
+            && found.all(|uid| self.replicas.by_uid.contains_key(uid));
+        require(holds, || RecordKey::single(RecordKind::Replica), "is outnumbered by entries of an index")
+    }
+
+    /// A version has wraps for regions that have a replica, and for no others.
+    pub(crate) fn invariant_wraps_are_for_replicas(&self, secret: &Secret) -> Result<(), BrokenInvariant> {
+        let values = secret.versions.iter().filter_map(|entry| entry.version.value.as_ref());
+        let is_used = |region: &Region| {
+            let mut replicas = self.replicas_of(secret.uid);
+            replicas.any(|replica| replica.region == *region && replica.status == ReplicaStatus::InSync)
+        };
+        let used = values.flat_map(|value| value.replica_wraps.iter()).all(|wrap| is_used(&wrap.region));
+        require(
+            used,
+            || RecordKey::numbered(RecordKind::Secret, secret.uid.0),
+            "has a wrap for a region without a replica",
+        )
+    }
+
+    /// All of a secret's replicas, in the order of their numbers.
+    pub(crate) fn replicas_of(&self, primary: SecretUid) -> impl Iterator<Item = &Arc<Replica>> {
+        let all = (primary, SecretUid(0))..=(primary, SecretUid(u64::MAX));
+        self.replicas.links.range(all).filter_map(|(_, uid)| self.replicas.by_uid.get(uid))
+    }
+
+    fn regions_of(&self, primary: SecretUid) -> Vec<RegionStatus> {
+        self.replicas_of(primary).map(|replica| replica.as_ref().into()).collect()
+    }
+
+    fn replicated(&self, secret: &Secret, version: Option<VersionId>) -> Applied {
+        let regions = self.regions_of(secret.uid);
+        Applied::Replicated { arn: secret.arn.clone(), name: secret.name.clone(), version, regions }
+    }
+
+    /// Refuses replicas that are more than a secret may have, or one secret more than may be in a region. Those that
+    /// are there already do not count, nor does a secret that they take the place of.
+    ///
+    /// # Errors
+    /// InvalidParameter, which AWS's model has of both operations that replicate.
+    pub(crate) fn must_take_replicas(
+        &self,
+        home: &Namespace,
+        name: &SecretName,
+        secret: Option<SecretUid>,
+        add: &AddReplicas,
+    ) -> Result<(), ApiError> {
+        let replicas = secret.into_iter().flat_map(|uid| self.replicas_of(uid));
+        let known: BTreeMap<_, _> = replicas.map(|replica| (&replica.region, replica.status)).collect();
+        let regions = add.regions.iter().map(|to| &to.region);
+        let wanted: BTreeSet<_> = regions.filter(|region| **region != home.region).collect();
+        let new = wanted.iter().filter(|region| !known.contains_key(*region)).count();
+        let most = self.quota(Quota::ReplicasPerSecret);
+        if new > 0 && known.len() + new > most {
+            return Err(replica_quota(most));
+        }
+        for region in wanted.into_iter().filter(|region| known.get(region) != Some(&ReplicaStatus::InSync)) {
+            let there = Namespace { account: home.account, region: region.clone() };
+            if self.secret_named(&there, name).is_none() {
+                let with_code = |error| ApiError { code: ErrorCode::InvalidParameter, ..error };
+                self.must_take_one_more(&there).map_err(with_code)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns whether a replica may get the key that was named for it. A replica stays under a disabled key, since
+    /// another key would make its values readable again.
+    fn may_leave_its_key(&self, secret: &Secret, to: &ReplicaRegion) -> bool {
+        let mut there = self.replicas_shown(secret).filter(|replica| replica.namespace.region == to.region);
+        let has_values = secret.versions.iter().any(|entry| entry.version.value.is_some());
+        !has_values
+            || there.all(|replica| {
+                let id = replica.kms_key_id.as_ref().and_then(|key| key.arn.rsplit_once('/')?.1.parse().ok());
+                to.lacks_key
+                    || replica.kms_key_id == to.kms_key_id
+                    // One that is gone opens nothing any more.
+                    || id.is_none_or(|id| self.encryption_key(&id).is_none_or(|key| key.is_enabled()))
+            })
+    }
+
+    /// Adds the replicas that are missing, and gives others the keys that were named for them. `None` if that changed
+    /// nothing; otherwise the regions whose wraps come with it.
+    fn add_replicas(&mut self, secret: &Secret, add: &AddReplicas) -> Option<Vec<Region>> {
+        let mut changed: Option<Vec<Region>> = None;
+        for wanted in &add.regions {
+            let known = self.replicas_of(secret.uid).find(|replica| replica.region == wanted.region).cloned();
+            if wanted.region == secret.namespace.region {
+                continue;
+            }
+            if let Some(replica) = known.as_ref().filter(|replica| replica.status == ReplicaStatus::InSync) {
+                if wanted.wraps.is_some() && wanted.kms_key_id != replica.kms_key_id {
+                    let replica = Replica { kms_key_id: wanted.kms_key_id.clone(), ..replica.as_ref().clone() };
+                    self.replicas.by_uid.put(replica);
+                    changed.get_or_insert_default().push(wanted.region.clone());
+                }
+                continue;
+            }
+            let status = match self.has_room(secret, &wanted.region, add.force.is_some() && !wanted.lacks_key) {
+                _ if wanted.lacks_key => ReplicaStatus::NoKey,
+                true => ReplicaStatus::InSync,
+                false => ReplicaStatus::NameTaken,
+            };
+            if known.as_ref().is_some_and(|known| (known.status, &known.kms_key_id) == (status, &wanted.kms_key_id)) {
+                continue;
+            }
+            // A new number, so that numbers stay in the order of creation.
+            known.iter().for_each(|replica| self.drop_replica(replica));
+            let replica = Replica {
+                uid: SecretUid(self.draw_uid()),
+                primary: secret.uid,
+                region: wanted.region.clone(),
+                kms_key_id: wanted.kms_key_id.clone(),
+                created: self.time,
+                status,
+                last_accessed: None,
+                versions_accessed: Vec::new(),
+            };
+            self.replicas.links.insert((secret.uid, replica.uid));
+            let with_wraps = changed.get_or_insert_default();
+            if status == ReplicaStatus::InSync {
+                self.show(replica.shown(secret));
+                self.note_wraps(&replica, secret);
+                with_wraps.push(replica.region.clone());
+            }
+            self.replicas.by_uid.put(replica);
+        }
+        changed
+    }
+
+    /// Returns whether the name of a secret is free in a region. With `force`, a secret that has the name is deleted,
+    /// unless it is a replica or has replicas: that would change a secret in a region that the request did not name.
+    fn has_room(&mut self, secret: &Secret, region: &Region, force: bool) -> bool {
+        let namespace = Namespace { account: secret.namespace.account, region: region.clone() };
+        let Some(other) = self.secret_named(&namespace, &secret.name).cloned() else { return true };
+        let gives_way = force && self.can_give_way(&other);
+        if gives_way {
+            self.purge(&other);
+        }
+        gives_way
+    }
+
+    fn can_give_way(&self, secret: &Secret) -> bool {
+        !self.is_replica(secret) && !self.is_replicated(secret)
+    }
+
+    /// Returns whether the secrets that have to give way for a command's replicas are the ones that it names, and the
+    /// caller's access to them has not changed since that index.
+    pub(crate) fn replaced_unchanged_since(&self, command: &Command, principal: &Principal, decided_at: u64) -> bool {
+        let (home, name, add) = match command {
+            Command::CreateSecret(command) => (&command.namespace, &command.name, &command.add_replicas),
+            Command::ReplicateSecretToRegions(command) => match self.secret_by_arn(&command.target) {
+                Some(secret) => (&secret.namespace, &secret.name, &command.add),
+                None => return true,
+            },
+            _ => return true,
+        };
+        let Some(named) = &add.force else { return true };
+        let mut elsewhere = add.regions.iter().filter(|to| !to.lacks_key && to.region != home.region);
+        elsewhere.all(|to| {
+            let there = Namespace { account: home.account, region: to.region.clone() };
+            let other = self.secret_named(&there, name).filter(|other| self.can_give_way(other));
+            let is_known = |other: &Arc<Secret>| {
+                named.contains(&other.arn) && self.access_unchanged_since(other, principal, decided_at)
+            };
+            other.is_none_or(is_known)
+        })
+    }
+
+    /// Lets a replica be found.
+    fn show(&mut self, shown: Secret) {
+        self.enter(&shown);
+        self.replicas.shown.insert(shown.uid, Arc::new(shown));
+    }
+
+    /// Drops all replicas of a secret that is about to go itself.
+    pub(crate) fn drop_replicas_of(&mut self, primary: SecretUid) {
+        let replicas: Vec<_> = self.replicas_of(primary).cloned().collect();
+        replicas.iter().for_each(|replica| self.end_replica(replica));
+    }
+
+    /// Drops a replica whose secret is gone from its region with it.
+    fn end_replica(&mut self, replica: &Replica) {
+        let shown = self.replicas.shown.get(&replica.uid).cloned();
+        self.drop_replica(replica);
+        shown.iter().for_each(|shown| self.note_gone(shown));
+    }
+
+    fn drop_replica(&mut self, replica: &Replica) {
+        self.replicas.by_uid.remove(&replica.uid);
+        self.replicas.links.remove(&(replica.primary, replica.uid));
+        self.replicas.unwrapped.remove(&replica.uid);
+        if let Some(shown) = self.replicas.shown.remove(&replica.uid) {
+            self.leave(&shown);
+        }
+    }
+
+    /// A replica's version for a secret that stands alone: it remembers what its value is sealed under, and takes the
+    /// wrap of its region along.
+    fn own_copy(&self, replica: &Secret, entry: &VersionEntry) -> VersionEntry {
+        let version = entry.version.as_ref();
+        let sealed_under = version.value.as_ref().map(|_| self.sealed_under(replica, version).clone());
+        let value = version.value.as_ref().map(|value| value.of_region(&replica.namespace.region));
+        VersionEntry::new(Arc::new(Version { sealed_under, value, ..version.clone() }), entry.last_accessed)
+    }
+}
+
+impl Replica {
+    /// The secret that is found in the replica's region.
+    fn shown(&self, primary: &Secret) -> Secret {
+        let namespace = Namespace { account: primary.namespace.account, region: self.region.clone() };
+        Secret {
+            uid: self.uid,
+            arn: SecretArn::new(&namespace, &primary.name, primary.arn.suffix()),
+            namespace,
+            kms_key_id: self.kms_key_id.clone(),
+            // Its primary is rotated.
+            rotation: None,
+            created: self.created,
+            last_accessed: self.last_accessed,
+            versions: primary.versions.iter().map(|entry| self.dated(entry)).collect(),
+            ..primary.clone()
+        }
+    }
+
+    /// A version of the primary with the date of this region.
+    fn dated(&self, entry: &VersionEntry) -> VersionEntry {
+        VersionEntry { last_accessed: self.version_accessed(entry.version.part), ..entry.clone() }
+    }
+
+    fn version_accessed(&self, part: u64) -> Option<Timestamp> {
+        let at = self.versions_accessed.binary_search_by_key(&part, |(part, _)| *part).ok()?;
+        self.versions_accessed.get(at).map(|(_, day)| *day)
+    }
+
+    /// The replica with the dates of a read; `None` if it has them.
+    fn touched(&self, versions: &Versions, part: u64, day: Timestamp) -> Option<Self> {
+        let is_older = versions.of_part(part).is_some() && self.version_accessed(part) < Some(day);
+        if self.status != ReplicaStatus::InSync || self.last_accessed >= Some(day) && !is_older {
+            return None;
+        }
+        let mut next = self.clone();
+        next.last_accessed = next.last_accessed.max(Some(day));
+        if is_older {
+            // Versions that are gone go here too, so there are never more dates than versions.
+            next.versions_accessed.retain(|(known, _)| *known != part && versions.of_part(*known).is_some());
+            let place = next.versions_accessed.partition_point(|(known, _)| *known < part);
+            next.versions_accessed.insert(place, (part, day));
+        }
+        Some(next)
+    }
+}
+
+impl From<&Replica> for RegionStatus {
+    fn from(replica: &Replica) -> Self {
+        Self {
+            region: replica.region.clone(),
+            kms_key_id: replica.kms_key_id.clone(),
+            status: replica.status,
+            last_accessed: replica.last_accessed,
+        }
+    }
+}
+
+impl Stored for Replica {
+    type Key = SecretUid;
+    const IN_ORDER: bool = true;
+
+    fn key(&self) -> SecretUid {
+        self.uid
+    }
+
+    fn number(&self) -> u64 {
+        self.uid.0
+    }
+
+    fn check(&self, state: &State) -> Check {
+        ensure(self.uid.0 < state.next_uid, "has a number that was never drawn")?;
+        let primary = state.secrets.get(&self.primary).ok_or("is of no secret")?;
+        ensure(!state.secrets.contains_key(&self.uid), "has the number of a secret")?;
+        ensure(!primary.is_scheduled_for_deletion(), "is of a secret that is scheduled for deletion")?;
+        ensure(self.region != primary.namespace.region, "is in the region of its primary")?;
+        ensure(state.replicas.links.contains(&(primary.uid, self.uid)), "is not found by its primary")?;
+        let in_region = state.replicas_of(primary.uid).filter(|other| other.region == self.region).count();
+        ensure(in_region == 1, "is in the region of another replica of its primary")?;
+        ensure(self.created <= state.time, "has dates that contradict each other")?;
+        let is_sorted = self.versions_accessed.is_sorted_by(|(a, _), (b, _)| a < b);
+        ensure(is_sorted, "has dates that are not sorted or not unique")?;
+        let shown = state.replicas.shown.get(&self.uid).map(AsRef::as_ref);
+        let expected = (self.status == ReplicaStatus::InSync).then(|| self.shown(primary));
+        ensure(shown == expected.as_ref(), "is not what its primary is")?;
+        let is_noted = state.replicas.unwrapped.contains(&self.uid) == self.lacks_wraps(primary);
+        ensure(is_noted, "lacks wraps, and is not known for it, or the other way round")
+    }
+}

@@ -1,0 +1,38 @@
+//! UpdateSecretVersionStage: which moves of a label there are, and which are refused.
+
+use types::{ApiError, StagingLabel};
+
+use crate::command::UpdateSecretVersionStage;
+use crate::refusals::{
+    current_must_move, holder_not_named, label_not_there, no_such_version, no_version_named, other_holder,
+};
+use crate::secrets::labels::{self, Labels};
+use crate::secrets::secret::Secret;
+
+/// The labels of the secret after the update.
+///
+/// A label that stands somewhere is only taken from there when the caller names the place, so that of two callers who
+/// mean to move it the second is told.
+///
+/// # Errors
+/// InvalidParameter; ResourceNotFound for a version that the label is to move to and that is not there.
+pub(crate) fn updated(secret: &Secret, update: &UpdateSecretVersionStage) -> Result<Labels, ApiError> {
+    let label = &update.label;
+    let (to, from) = (update.move_to.as_ref(), update.remove_from.as_ref());
+    if let Some(missing) = to.filter(|id| secret.version(id).is_none()) {
+        return Err(no_such_version(missing));
+    }
+    let holder = secret.holder(label);
+    let mut labels = secret.labels.clone();
+    match (to, from, holder) {
+        (None, None, _) => return Err(no_version_named()),
+        (None, Some(from), _) if holder != Some(from) => return Err(label_not_there(label, from)),
+        (None, Some(_), _) if *label == StagingLabel::Current => return Err(current_must_move()),
+        (None, Some(_), _) => labels::detach(&mut labels, label),
+        (Some(_), Some(_), _) if holder != from => return Err(other_holder(label)),
+        (Some(to), None, Some(holder)) if holder != to => return Err(holder_not_named(label, holder)),
+        (Some(to), ..) if *label == StagingLabel::Current => labels::move_current(&mut labels, to),
+        (Some(to), ..) => labels::place(&mut labels, label.clone(), to),
+    }
+    Ok(labels)
+}

@@ -1,0 +1,47 @@
+//! The room for one more version of a secret: past the quota the oldest ones go, if they have no label and are not
+//! young.
+
+use types::{ApiError, Timestamp, limits};
+
+use crate::cluster::quotas::Quota;
+use crate::refusals::version_quota;
+use crate::secrets::secret::{Secret, Version};
+use crate::state::State;
+
+/// Removes as many versions as have to go for one more.
+///
+/// # Errors
+/// LimitExceeded.
+pub(crate) fn make_room(secret: &mut Secret, now: Timestamp, most: usize) -> Result<(), ApiError> {
+    let mut excess = (secret.versions.len() + 1).saturating_sub(most);
+    if excess == 0 {
+        return Ok(());
+    }
+    let labels = &secret.labels;
+    let removable = |version: &Version| {
+        now.since(version.created) > limits::YOUNG_VERSION_AGE && labels.iter().all(|(_, holder)| *holder != version.id)
+    };
+    secret.versions.retain(|entry| {
+        let goes = excess > 0 && removable(&entry.version);
+        excess -= usize::from(goes);
+        !goes
+    });
+    if excess > 0 { Err(version_quota(most)) } else { Ok(()) }
+}
+
+impl State {
+    /// Time from which a secret takes the version that was refused with an error. `None` if the reason was another one,
+    /// or if so many versions have labels that time alone makes no room.
+    pub fn takes_version_from(&self, secret: &Secret, refused: &ApiError) -> Option<Timestamp> {
+        let most = self.quota(Quota::VersionsPerSecret);
+        if *refused != version_quota(most) {
+            return None;
+        }
+        // The state may be a little older than the refusal.
+        let excess = (secret.versions.len() + 1).saturating_sub(most).max(1);
+        let mut removable = secret.versions.iter().filter(|entry| !secret.is_labelled(&entry.version.id));
+        let last = removable.nth(excess - 1)?.version.created;
+        let young_ms = u64::try_from(limits::YOUNG_VERSION_AGE.as_millis()).unwrap_or(u64::MAX);
+        Some(Timestamp::from_millis(last.as_millis().saturating_add(young_ms).saturating_add(1)))
+    }
+}

@@ -1,0 +1,149 @@
+//! Puts a state together from its records.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use crate::iam::IdentityIndex;
+use crate::invariants::BrokenInvariant;
+use crate::kms::KeyIndex;
+use crate::secrets::secret::{Secret, SecretUid, Version, VersionEntry};
+use crate::secrets::versions::Versions;
+use crate::state::State;
+use crate::store::index_builder::IndexBuilder;
+use crate::store::record::{Counters, Record, RecordKey, RecordKind, SecretRecord, VersionPart};
+
+/// A record that does not fit those before it.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("record {key:?} {why}")]
+pub struct UnexpectedRecord {
+    /// The record.
+    pub key: RecordKey,
+    /// The fault of the record.
+    pub why: &'static str,
+}
+
+impl From<BrokenInvariant> for UnexpectedRecord {
+    fn from(BrokenInvariant { key, why }: BrokenInvariant) -> Self {
+        Self { key, why }
+    }
+}
+
+/// Puts a state together from its records, which arrive in the order of their keys.
+#[derive(Debug, Default)]
+pub struct StateBuilder {
+    state: State,
+    last: Option<RecordKey>,
+    /// Secrets that wait for their versions, in the order of their numbers.
+    waiting: VecDeque<SecretRecord>,
+    /// Versions that have come for the first of these secrets.
+    versions: Versions,
+    /// Secrets that have wraps for other regions. The wraps are checked once the replicas have come.
+    wrapped: Vec<SecretUid>,
+    indexes: IndexBuilder,
+}
+
+impl StateBuilder {
+    /// Takes the next record.
+    ///
+    /// # Errors
+    /// [`UnexpectedRecord`] for a record that is not where it belongs or contradicts another one.
+    pub fn push(&mut self, key: RecordKey, record: Record) -> Result<(), UnexpectedRecord> {
+        require(self.last.is_none_or(|last| last < key), key, "is out of order")?;
+        require(self.last.is_some() || key.kind == RecordKind::Counters, key, "stands where the counters belong")?;
+        require(record.is_of(key), key, "is that of another key")?;
+        self.last = Some(key);
+        match record {
+            Record::Counters(Counters { time, next_uid, forgotten_through }) => {
+                self.state.time = time;
+                self.state.next_uid = next_uid;
+                self.state.proposals.forgotten_through = forgotten_through;
+                Ok(())
+            }
+            Record::Secret(record) => {
+                require(record.secret.versions.is_empty(), key, "holds versions itself")?;
+                self.waiting.push_back(record);
+                Ok(())
+            }
+            Record::Version(version) => self.push_version(key, version),
+            record => require(self.state.load(record), key, "is there a second time"),
+        }
+    }
+
+    /// The state, once all records have come.
+    ///
+    /// # Errors
+    /// [`UnexpectedRecord`] for a record that is missing, or that breaks an invariant of the whole.
+    pub fn finish(mut self) -> Result<State, UnexpectedRecord> {
+        require(self.last.is_some(), RecordKey::single(RecordKind::Counters), "is missing")?;
+        while let Some(record) = self.waiting.pop_front() {
+            self.complete(record)?;
+        }
+        self.indexes.finish(&mut self.state)?;
+        self.state.index_rows()?;
+        for secret in self.wrapped.iter().filter_map(|uid| self.state.secrets.get(uid)) {
+            self.state.invariant_wraps_are_for_replicas(secret)?;
+        }
+        // The invariants of each secret were checked when it was complete.
+        self.state.invariants_of_the_whole()?;
+        Ok(self.state)
+    }
+
+    fn push_version(&mut self, key: RecordKey, version: Arc<Version>) -> Result<(), UnexpectedRecord> {
+        while let Some(record) = self.waiting.pop_front_if(|record| record.secret.uid.0 < key.id) {
+            self.complete(record)?;
+        }
+        let record = self.waiting.front().filter(|record| record.secret.uid.0 == key.id);
+        let expected = record.and_then(|record| record.versions.get(self.versions.len()));
+        let Some(VersionPart { last_accessed, .. }) = expected.filter(|part| part.part == key.part).copied() else {
+            return Err(UnexpectedRecord { key, why: "is not a version that its secret names next" });
+        };
+        if self.versions.is_empty() {
+            self.versions = Versions::with_capacity(record.map_or(0, |record| record.versions.len()));
+        }
+        self.versions.push(VersionEntry::new(version, last_accessed));
+        Ok(())
+    }
+
+    /// Gives a secret the versions that have come, and enters it into the state.
+    fn complete(&mut self, record: SecretRecord) -> Result<(), UnexpectedRecord> {
+        let SecretRecord { secret, versions: parts } = record;
+        let key = RecordKey::numbered(RecordKind::Secret, secret.uid.0);
+        let versions = std::mem::take(&mut self.versions);
+        require(versions.len() == parts.len(), key, "names a version that is missing")?;
+        let mut secret = Secret { versions, ..Arc::unwrap_or_clone(secret) };
+        share_version_ids(&mut secret);
+        self.indexes.push(&mut secret);
+        self.state.invariants_of_secret(&secret)?;
+        self.wrapped.extend(Some(secret.uid).filter(|_| secret.has_region_wraps()));
+        self.state.insert_unfound(Arc::new(secret));
+        Ok(())
+    }
+}
+
+impl State {
+    /// Lets the records of the tables be found, in a state whose secrets are all there.
+    fn index_rows(&mut self) -> Result<(), BrokenInvariant> {
+        self.proposals.index();
+        self.keys.index = KeyIndex::of_keys(self.keys.by_id.values());
+        self.keys.aliases.index();
+        self.keys.destroyed.index();
+        self.index_grants()?;
+        self.identities.index = IdentityIndex::of(self);
+        self.changes.index();
+        self.enter_replicas()
+    }
+}
+
+/// Names the versions by the texts that they have themselves, as a secret does that was made by commands.
+fn share_version_ids(secret: &mut Secret) {
+    let names = secret.labels.iter_mut().map(|(_, holder)| holder).chain([&mut secret.create_token]);
+    for name in names {
+        if let Some(entry) = secret.versions.of_id(name) {
+            name.clone_from(&entry.version.id);
+        }
+    }
+}
+
+fn require(holds: bool, key: RecordKey, why: &'static str) -> Result<(), UnexpectedRecord> {
+    if holds { Ok(()) } else { Err(UnexpectedRecord { key, why }) }
+}

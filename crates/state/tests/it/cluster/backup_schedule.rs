@@ -1,0 +1,104 @@
+//! The schedule of backups.
+
+use state::{
+    Applied, BackupProgress, BackupTerms, Command, Level, MadeBackup, NoteBackup, Outcome, Refusal, SetBackupSchedule,
+    SetLevel,
+};
+
+use crate::support::node::Node;
+
+fn node() -> Node {
+    let mut node = Node::new();
+    let rise = SetLevel { from: Level::FIRST, to: Level(2), held: false };
+    assert_eq!(node.run(Command::SetLevel(rise)), Ok(Applied::BootNoted));
+    node
+}
+
+fn terms(to: &str) -> BackupTerms {
+    BackupTerms {
+        to: to.into(),
+        endpoint: None,
+        region: None,
+        virtual_hosted: false,
+        authorities: None,
+        credentials: None,
+        full: None,
+        every_seconds: Some(300),
+        keep_seconds: 86_400,
+        extended_cron: false,
+    }
+}
+
+fn set(node: &mut Node, terms: Option<BackupTerms>) {
+    assert_eq!(node.run(Command::SetBackupSchedule(SetBackupSchedule { terms })), Ok(Applied::BootNoted));
+}
+
+fn note(node: &mut Node, since: u64) -> Outcome {
+    let made = MadeBackup { name: "a".into(), index: node.index, at: node.now, secrets: 0, bytes: 1 };
+    let progress = BackupProgress { last: Some(made), ..BackupProgress::default() };
+    node.run(Command::NoteBackup(NoteBackup { since, progress }))
+}
+
+#[test]
+fn virtual_hosted_bucket_needs_level_3() {
+    let terms = || Some(BackupTerms { virtual_hosted: true, ..terms("s3://backup") });
+    let mut node = node();
+    let refused = node.run(Command::SetBackupSchedule(SetBackupSchedule { terms: terms() })).unwrap_err();
+    assert!(matches!(refused, Refusal::Api(error) if error.message.contains("needs level 3")));
+
+    node.run(Command::SetLevel(SetLevel { from: Level(2), to: Level(3), held: false })).unwrap();
+    set(&mut node, terms());
+    node.run(Command::SetLevel(SetLevel { from: Level(3), to: Level(2), held: true })).unwrap_err();
+}
+
+#[test]
+fn progress_is_of_the_schedule_that_is_there() {
+    let mut node = node();
+    assert_eq!(note(&mut node, 0), Err(Refusal::Conflict));
+    set(&mut node, Some(terms("/backup")));
+    let since = node.state.backup_schedule().unwrap().since;
+    assert_eq!(since, node.index);
+    assert_eq!(note(&mut node, since), Ok(Applied::BootNoted));
+    assert!(node.state.backup_progress().is_some());
+
+    // Other times, and the same place.
+    set(&mut node, Some(BackupTerms { every_seconds: Some(60), ..terms("/backup") }));
+    assert!(node.state.backup_progress().is_some());
+    assert_eq!(note(&mut node, since), Err(Refusal::Conflict));
+
+    set(&mut node, Some(terms("/elsewhere")));
+    assert!(node.state.backup_progress().is_none());
+    set(&mut node, None);
+    assert!(node.state.backup_schedule().is_none());
+}
+
+#[test]
+fn the_first_level_has_no_schedule_and_is_not_taken_back_while_there_is_one() {
+    let terms = || Some(terms("/backup"));
+    let refused = Node::new().run(Command::SetBackupSchedule(SetBackupSchedule { terms: terms() })).unwrap_err();
+    assert!(matches!(refused, Refusal::Api(error) if error.message.contains("needs level 2")));
+
+    let mut node = node();
+    set(&mut node, terms());
+    let fall = SetLevel { from: Level(2), to: Level::FIRST, held: true };
+    let refused = node.run(Command::SetLevel(fall)).unwrap_err();
+    assert!(matches!(refused, Refusal::Api(error) if error.message.contains("backup schedule")));
+    set(&mut node, None);
+    assert_eq!(node.run(Command::SetLevel(fall)), Ok(Applied::BootNoted));
+}
+
+#[test]
+fn extended_cron_expression_needs_level_3() {
+    let extended = || Some(BackupTerms { full: Some("30 2 * * *".into()), extended_cron: true, ..terms("/backup") });
+    let mut node = node();
+    let refused = node.run(Command::SetBackupSchedule(SetBackupSchedule { terms: extended() })).unwrap_err();
+    assert!(matches!(refused, Refusal::Api(error) if error.message.contains("needs level 3")));
+
+    node.run(Command::SetLevel(SetLevel { from: Level(2), to: Level(3), held: false })).unwrap();
+    set(&mut node, extended());
+    let downgrade = SetLevel { from: Level(3), to: Level(2), held: true };
+    let refused = node.run(Command::SetLevel(downgrade)).unwrap_err();
+    assert!(matches!(refused, Refusal::Api(error) if error.message.contains("backup schedule")));
+    set(&mut node, Some(terms("/backup")));
+    assert_eq!(node.run(Command::SetLevel(downgrade)), Ok(Applied::BootNoted));
+}

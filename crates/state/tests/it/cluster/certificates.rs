@@ -1,0 +1,158 @@
+//! Authorities and certificates: their changes, and what is left of them when the level falls.
+
+use std::sync::Arc;
+
+use state::{
+    Applied, AuthorityRole, Boots, CertificateNote, ChangeClientAuthority, Command, DataId, DropAuthority, Level,
+    NewAuthority, NodeCertificates, NoteCertificates, Outcome, Refusal, RegisterBoot, Reseal, Resealed, SealedKey,
+    SetAuthorities, SetLevel,
+};
+use types::{ErrorCode, NodeId, Timestamp, limits};
+
+use crate::support::node::{Node, refused};
+
+const ROLE: AuthorityRole = AuthorityRole::Node;
+
+/// A node whose cluster has the second level.
+fn node() -> Node {
+    let mut node = Node::new();
+    node.run(Command::SetLevel(SetLevel { from: Level(1), to: Level(2), held: false })).unwrap();
+    node
+}
+
+fn fall(node: &mut Node) -> Outcome {
+    node.run(Command::SetLevel(SetLevel { from: Level(2), to: Level(1), held: false }))
+}
+
+fn new(number: u32) -> NewAuthority {
+    NewAuthority {
+        role: ROLE,
+        number,
+        certificate: format!("certificate {number}").into(),
+        key: Arc::from(format!("key {number}").as_bytes()),
+        by_former: (number > 1).then(|| "by the former".into()),
+    }
+}
+
+fn set(node: &mut Node, authorities: Vec<NewAuthority>) -> Outcome {
+    node.run(Command::SetAuthorities(SetAuthorities { authorities }))
+}
+
+fn certificates(id: u64) -> NodeCertificates {
+    let note = CertificateNote { ends: Timestamp::ZERO, renews: None, authority: 1, path: "node.pem".into() };
+    NodeCertificates {
+        node: NodeId(id),
+        keys: vec![[7; 32]],
+        peer: note.clone(),
+        node_authority: "nodes".into(),
+        server: note,
+        client_authorities: vec!["own".into()],
+        clients: Vec::new(),
+    }
+}
+
+#[test]
+fn an_authority_follows_the_one_before_it_which_is_trusted_until_it_is_dropped() {
+    let mut node = node();
+    assert_eq!(set(&mut node, vec![new(2)]), Err(Refusal::Conflict));
+    assert_eq!(set(&mut node, vec![new(1)]), Ok(Applied::BootNoted));
+    assert_eq!(set(&mut node, vec![new(1)]), Ok(Applied::BootNoted));
+    let other = NewAuthority { certificate: "another".into(), ..new(1) };
+    assert_eq!(set(&mut node, vec![other]), Err(Refusal::Conflict));
+    assert_eq!(set(&mut node, vec![NewAuthority { by_former: None, ..new(2) }]), Err(Refusal::Conflict));
+    set(&mut node, vec![new(2)]).unwrap();
+    let former = |node: &Node| node.state.authority(ROLE).unwrap().former.as_ref().map(|it| it.certificate.clone());
+    assert_eq!(former(&node).as_deref(), Some("certificate 1"));
+    assert_eq!(refused(&set(&mut node, vec![new(3)])).0, ErrorCode::InvalidRequest);
+
+    let drop = |node: &mut Node, number| node.run(Command::DropAuthority(DropAuthority { role: ROLE, number }));
+    let boots = Boots::new(1, vec![7]).unwrap();
+    node.run(Command::RegisterBoot(RegisterBoot { node: NodeId(3), data: DataId([3; 16]), boots })).unwrap();
+    assert_eq!(drop(&mut node, 1), Err(Refusal::Conflict));
+    assert!(refused(&drop(&mut node, 2)).1.starts_with("Node 3 has no certificate of the new node authority yet"));
+    let mut renewed = certificates(3);
+    renewed.peer.authority = 2;
+    node.run(Command::NoteCertificates(NoteCertificates { certificates: renewed })).unwrap();
+    drop(&mut node, 2).unwrap();
+    assert_eq!(former(&node), None);
+    set(&mut node, vec![new(3)]).unwrap();
+}
+
+#[test]
+fn of_two_authorities_both_come_or_none() {
+    let mut node = node();
+    let server = |number| NewAuthority { role: AuthorityRole::Server, ..new(number) };
+    assert_eq!(set(&mut node, vec![new(1), server(2)]), Err(Refusal::Conflict));
+    assert_eq!(set(&mut node, vec![server(1), new(1)]), Err(Refusal::Conflict));
+    assert!(node.state.authority(ROLE).is_none());
+    set(&mut node, vec![new(1), server(1)]).unwrap();
+    assert!(node.state.authority(AuthorityRole::Server).is_some());
+}
+
+#[test]
+fn the_key_of_an_authority_is_sealed_again_with_the_others() {
+    let mut node = node();
+    set(&mut node, vec![new(1)]).unwrap();
+    let key = SealedKey::Authority(ROLE);
+    let from = node.state.sealed_keys().find(|(found, _)| *found == key).unwrap().1.clone();
+    let reseal = |from: Arc<[u8]>, to: &str| {
+        let to = Arc::from(to.as_bytes());
+        Command::Reseal(Reseal { keys: vec![Resealed { key: key.clone(), from, to }] })
+    };
+    assert_eq!(reseal(from.clone(), "x").level(), Level(2));
+    node.run(reseal(from.clone(), "new")).unwrap();
+    node.run(reseal(from, "late")).unwrap();
+    assert_eq!(*node.state.authority(ROLE).unwrap().key, *b"new");
+}
+
+#[test]
+fn a_fall_of_the_level_takes_first_authorities_and_reports_along_and_nothing_else() {
+    let mut node = node();
+    set(&mut node, vec![new(1)]).unwrap();
+    node.run(Command::NoteCertificates(NoteCertificates { certificates: certificates(3) })).unwrap();
+    fall(&mut node).unwrap();
+    assert!(node.state.authority(ROLE).is_none() && node.state.certificates_of(NodeId(3)).is_none());
+
+    node.run(Command::SetLevel(SetLevel { from: Level(1), to: Level(2), held: false })).unwrap();
+    set(&mut node, vec![new(1)]).unwrap();
+    set(&mut node, vec![new(2)]).unwrap();
+    assert!(refused(&fall(&mut node)).1.contains("while these are there: authority 1"));
+    let named = node.state.must_allow_downgrade(Level::FIRST).unwrap_err().message;
+    assert!(named.ends_with("while these are there: the rotated node CA."), "{named}");
+}
+
+#[test]
+fn an_authority_of_clients_that_was_removed_is_trusted_by_no_member() {
+    let mut node = node();
+    let change = |node: &mut Node, certificate: &str, trusted| {
+        let certificate = certificate.into();
+        node.run(Command::ChangeClientAuthority(ChangeClientAuthority { certificate, trusted }))
+    };
+    let trusted = |node: &Node| {
+        let own = [Arc::from("own")];
+        node.state.client_authorities(own).iter().map(|it| it.to_string()).collect::<Vec<_>>().join(" ")
+    };
+    assert_eq!(trusted(&node), "own");
+    change(&mut node, "new", true).unwrap();
+    let before = node.state.clone();
+    change(&mut node, "own", false).unwrap();
+    assert!(!node.state.grants_the_same_as(&before), "members hear of it at once");
+    assert_eq!(trusted(&node), "new");
+    assert!(refused(&fall(&mut node)).1.contains("client authorities"));
+    change(&mut node, "own", true).unwrap();
+    assert_eq!(trusted(&node), "new own");
+    for more in 2..limits::CLIENT_AUTHORITIES {
+        change(&mut node, &more.to_string(), true).unwrap();
+    }
+    assert_eq!(refused(&change(&mut node, "too many", true)).0, ErrorCode::LimitExceeded);
+}
+
+#[test]
+fn the_certificates_of_a_removed_member_are_forgotten() {
+    let mut node = node();
+    for id in [3, 4] {
+        node.run(Command::NoteCertificates(NoteCertificates { certificates: certificates(id) })).unwrap();
+    }
+    node.state.keep_certificates_of(|id| id == NodeId(4));
+    assert_eq!(node.state.node_certificates().map(|it| it.node).collect::<Vec<_>>(), [NodeId(4)]);
+}

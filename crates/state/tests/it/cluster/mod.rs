@@ -1,0 +1,7 @@
+//! Cluster-wide state.
+
+mod backup_schedule;
+mod bootstrap;
+mod certificates;
+mod levels;
+mod quotas;

@@ -1,0 +1,6 @@
+//! Accounts, identities and sessions.
+
+mod accounts;
+mod identities;
+mod identities_random;
+mod sessions;

@@ -1,0 +1,151 @@
+//! Proposals: applied once, remembered for a while, refused when their memory is gone.
+
+use state::{Applied, Command, Forget, Proposal, Refusal};
+use types::{ProposalId, Timestamp, limits};
+
+use crate::support::node::{Node, written};
+
+fn age_ms() -> u64 {
+    u64::try_from(limits::PROPOSAL_RESULT_AGE.as_millis()).unwrap()
+}
+
+#[test]
+fn a_proposal_that_comes_twice_is_applied_once() {
+    let mut node = Node::new();
+    node.create("a", "1", Some("v")).unwrap();
+    let put = node.proposal(Command::PutSecretValue(node.put_command("a", "2", "v2", "AWSCURRENT")));
+    let first = written(&node.apply(put.clone()));
+    node.put("a", "3", "v3", "AWSCURRENT").unwrap();
+    let after = node.secret("a").clone();
+    // The answer of then, not of now: the version is AWSPREVIOUS today.
+    assert_eq!(written(&node.apply(put)), first);
+    assert_eq!(*node.secret("a"), after);
+}
+
+#[test]
+fn a_refusal_is_remembered_too() {
+    let mut node = Node::new();
+    let create = node.proposal(Command::CreateSecret(node.create_command("a", "1", Some("v"))));
+    let early = Proposal { decided_at: 0, ..create };
+    assert_eq!(node.apply(early.clone()), Err(Refusal::Conflict));
+    // The proposer has moved on, so the late copy must not be applied now, even if it claims to be new.
+    let late = Proposal { decided_at: node.index, ..early };
+    assert_eq!(node.apply(late), Err(Refusal::Conflict));
+    assert_eq!(node.state.secret_count(), 0);
+}
+
+#[test]
+fn a_retry_whose_first_result_is_too_old_is_refused() {
+    let mut node = Node::new();
+    let create = node.proposal(Command::CreateSecret(node.create_command("a", "1", Some("v"))));
+    node.apply(create.clone()).unwrap();
+    let created_at = node.index;
+    node.pass(age_ms());
+    node.create("b", "1", None).unwrap();
+    written(&node.apply(create.clone()));
+    node.pass(1);
+    node.create("c", "1", None).unwrap();
+    assert_eq!(node.state.proposals().forgotten_through(), created_at);
+
+    let delete = state::DeleteMode::Force;
+    node.delete("a", delete).unwrap();
+    for _ in 0..2 {
+        assert_eq!(node.apply(create.clone()), Err(Refusal::Forgotten));
+    }
+    assert_eq!(node.state.secret_count(), 2);
+}
+
+#[test]
+fn a_first_attempt_that_was_decided_too_early_is_refused_and_decided_again() {
+    let mut node = Node::new();
+    node.create("a", "1", Some("v")).unwrap();
+    node.create("b", "1", Some("v")).unwrap();
+    let early = Proposal {
+        id: ProposalId([8; 16]),
+        decided_at: node.index - 1,
+        ..node.proposal(Command::PutSecretValue(node.put_command("a", "2", "v", "AWSCURRENT")))
+    };
+    node.pass(age_ms() + 1);
+    node.create("c", "1", None).unwrap();
+    assert_eq!(node.apply(early.clone()), Err(Refusal::Forgotten));
+    let again = Proposal { id: ProposalId([9; 16]), decided_at: node.index, ..early };
+    written(&node.apply(again));
+}
+
+#[test]
+fn an_idle_cluster_accepts_the_next_command() {
+    let mut node = Node::new();
+    node.create("a", "1", Some("v")).unwrap();
+    node.pass(100 * age_ms());
+    node.put("a", "2", "v2", "AWSCURRENT").unwrap();
+    node.put("a", "3", "v3", "AWSCURRENT").unwrap();
+}
+
+#[test]
+fn the_memory_is_bounded_by_count() {
+    let mut node = Node::new();
+    node.create("a", "1", Some("v")).unwrap();
+    let put = Command::PutSecretValue(node.put_command("a", "2", "v2", "AWSCURRENT"));
+    for _ in 0..limits::PROPOSAL_RESULTS + 10 {
+        let proposal = node.proposal(put.clone());
+        node.index += 1;
+        node.state.apply(node.index, node.appended(proposal)).unwrap();
+    }
+    assert_eq!(node.state.invariants(), Ok(()));
+    assert_eq!(node.state.proposals().len(), limits::PROPOSAL_RESULTS);
+    let remembered = u64::try_from(limits::PROPOSAL_RESULTS).unwrap();
+    assert_eq!(node.state.proposals().forgotten_through(), node.index - remembered);
+}
+
+/// No later command pushes them out of an idle cluster.
+#[test]
+fn results_end_by_a_command_and_no_retry_is_applied_afterwards() {
+    let mut node = Node::at_newest_level();
+    let create = node.proposal(Command::CreateSecret(node.create_command("a", "1", Some("v"))));
+    node.apply(create.clone()).unwrap();
+    node.delete("a", state::DeleteMode::Force).unwrap();
+    let deleted_at = node.index;
+    assert!(!node.state.has_to_forget(deleted_at, node.now), "few results are not worth a command");
+    for number in 0..20 {
+        node.create(&format!("more-{number}"), "1", None).unwrap();
+    }
+    assert!(!node.state.has_to_forget(deleted_at, node.now) && node.state.has_to_forget(node.index, node.now));
+
+    assert_eq!(node.run(Command::Forget(Forget { results_through: deleted_at })), Ok(Applied::Purged));
+    assert_eq!(node.state.proposals().forgotten_through(), deleted_at);
+    assert_eq!(node.state.proposals().len(), 21);
+    assert_eq!(node.apply(create), Err(Refusal::Forgotten));
+    // The command itself leaves a result.
+    let last = node.index;
+    node.run(Command::Forget(Forget { results_through: last })).unwrap();
+    assert_eq!(node.state.proposals().len(), 1);
+    node.put("more-1", "2", "v", "AWSCURRENT").unwrap();
+}
+
+#[test]
+fn one_command_ends_so_many_results() {
+    let mut node = Node::at_newest_level();
+    node.create("a", "1", Some("v")).unwrap();
+    let put = Command::PutSecretValue(node.put_command("a", "2", "v2", "AWSCURRENT"));
+    for _ in 0..limits::FORGOTTEN_PER_COMMAND {
+        let proposal = node.proposal(put.clone());
+        node.index += 1;
+        node.state.apply(node.index, node.appended(proposal)).unwrap();
+    }
+    let before = node.state.proposals().len();
+    node.run(Command::Forget(Forget { results_through: node.index })).unwrap();
+    assert_eq!(node.state.proposals().len(), before - limits::FORGOTTEN_PER_COMMAND + 1);
+}
+
+#[test]
+fn a_clock_that_jumps_ahead_keeps_log_time_there() {
+    let mut node = Node::new();
+    let start = node.now;
+    node.pass(400 * 24 * 3_600_000);
+    node.create("a", "1", Some("v")).unwrap();
+    let ahead = node.now;
+    node.now = start;
+    node.create("b", "1", Some("v")).unwrap();
+    assert_eq!(node.state.time(), ahead);
+    assert!(node.state.time() > Timestamp::from_millis(start.as_millis()));
+}

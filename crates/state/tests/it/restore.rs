@@ -1,0 +1,299 @@
+//! Foundings: the life that begins with a saved state, and the secrets of an earlier one.
+
+use std::sync::Arc;
+
+use state::{
+    BeginHistory, Boots, ChangeRotation, Command, DataId, DeleteMode, Ended, FormerMember, Found, IdentityChange,
+    KeyChange, KeyVersion, Level, Lineage, Owner, Purge, PurgeKeys, PutResourcePolicy, Refusal, RegisterBoot, Resealed,
+    Resume, RewrapDataKeys, RotateSecret, RotationChange, RotationKind, RotationRules, RotationSchedule, SecretUid,
+    SetLevel, State,
+};
+use types::{NodeId, RotationStep, Timestamp};
+
+use crate::records::{rebuilt, records_of};
+use crate::support::iam::key;
+use crate::support::kms::{bytes, key as id_of, rotate};
+use crate::support::node::{HOUR_MS, Node, START, token};
+
+const DAY_MS: u64 = 24 * HOUR_MS;
+const A_LIFE: u64 = 1 << 40;
+/// The number of a key that gets another material.
+const ROTATED: u8 = 3;
+const FUNCTION: &str = "arn:aws:lambda:us-east-1:123456789012:function:rotate";
+
+fn found(lineage: u8) -> Found {
+    Found {
+        lineage: Lineage([lineage; 16]),
+        at: START,
+        from_index: 0,
+        last_epoch: 0,
+        last_index: 0,
+        level: Level::FIRST,
+        former: vec![FormerMember { node: NodeId(1), peer_address: "node1.example.com:7400".into() }],
+        keyring: Some((bytes("sealed keyring"), bytes("chain"))),
+    }
+}
+
+/// A node that begins with a state that was founded.
+#[track_caller]
+fn begun(state: State, now: Timestamp) -> Node {
+    assert_eq!(state.invariants(), Ok(()));
+    assert_eq!(rebuilt(state.records()).as_ref(), Ok(&state));
+    let index = state.founding().unwrap().index;
+    Node { index, now, checkpoint: state.clone(), records: records_of(&state), state }
+}
+
+fn purge(node: &mut Node, days: u64) -> usize {
+    let later = Timestamp::from_millis(node.now.as_millis() + days * DAY_MS);
+    let secrets = node.state.due(later).collect();
+    let proposal = node.proposal(Command::Purge(Purge { secrets, not_after: later }));
+    node.apply_at(later, proposal).unwrap();
+    node.state.secret_count()
+}
+
+#[test]
+fn a_new_life_goes_on_behind_the_old_one_and_remembers_no_proposal() {
+    let mut node = Node::new();
+    assert_eq!((node.state.epoch(), node.state.lineage(), node.state.is_held()), (1, None, false));
+    node.run(Command::BeginHistory(BeginHistory { id: [1; 16] })).unwrap();
+    let boots = Boots::new(1, vec![9]).unwrap();
+    node.run(Command::RegisterBoot(RegisterBoot { node: NodeId(1), data: DataId([1; 16]), boots })).unwrap();
+    let late = node.proposal(Command::CreateSecret(node.create_command("late", "1", Some("v"))));
+    node.create("a", "1", Some("v")).unwrap();
+
+    let mut founded = begun(node.state.clone().found(found(1)).unwrap(), node.now);
+    let founding = founded.state.founding().unwrap().clone();
+    assert_eq!((founding.epoch, founding.lineage, founding.index), (2, Lineage([1; 16]), A_LIFE));
+    assert_eq!(founded.state.level(), Level(2));
+    assert!(founded.state.proposals().is_empty() && founded.state.history().is_none());
+    assert_eq!(founded.state.node_boot(NodeId(1)), None);
+    let keyring = founded.state.keyring().unwrap();
+    assert_eq!((keyring.revision, keyring.index, &keyring.sealed), (1, A_LIFE, &bytes("sealed keyring")));
+
+    assert_eq!(founded.apply(late), Err(Refusal::Forgotten));
+    founded.put("a", "2", "v2", "AWSCURRENT").unwrap();
+
+    let last = Found { last_epoch: 7, last_index: 5 * A_LIFE, ..found(2) };
+    let again = founded.state.clone().found(last).unwrap();
+    assert_eq!((again.epoch(), again.founding().unwrap().index), (8, 6 * A_LIFE));
+    assert_eq!(again.keyring().unwrap().revision, 2);
+    assert_eq!(State::default().found(found(1)), None);
+}
+
+#[test]
+fn nothing_due_goes_and_no_rotation_begins_before_the_cluster_resumes() {
+    let mut node = Node::new();
+    let gone = node.create_key(2);
+    for secret in ["a", "b"] {
+        node.create(secret, "1", Some("v")).unwrap();
+    }
+    node.delete("b", DeleteMode::Window { days: 7 }).unwrap();
+    node.change_key(gone, KeyChange::ScheduleDeletion { window_days: 7 }).unwrap();
+    node.run(Command::RotateSecret(RotateSecret {
+        target: node.secret("a").arn.clone(),
+        token: token("r"),
+        function: Some(FUNCTION.into()),
+        rules: Some(RotationRules { schedule: RotationSchedule::AfterDays(30), duration: None }),
+        immediately: false,
+    }))
+    .unwrap();
+    let step = RotationStep::TestSecret;
+    let test_ended = RotationChange::Failed { step, reason: "no answer".into(), retry_at: None };
+    let target = node.secret("a").arn.clone();
+    let change = |change, token| Command::ChangeRotation(ChangeRotation { target: target.clone(), token, change });
+    node.run(change(test_ended, token("r"))).unwrap();
+
+    let mut node = begun(node.state.found(found(1)).unwrap(), node.now);
+    let counted_from = node.secret("a").rotation.as_ref().unwrap().counted_from;
+    let begin = change(RotationChange::Begin { counted_from, until: Timestamp::from_millis(u64::MAX) }, token("s"));
+    let destroy = |node: &Node| {
+        let later = Timestamp::from_millis(node.now.as_millis() + 8 * DAY_MS);
+        node.proposal(Command::PurgeKeys(PurgeKeys { keys: vec![gone], not_after: later }))
+    };
+    assert_eq!(node.run(begin.clone()), Err(Refusal::Conflict));
+    assert_eq!(purge(&mut node, 8), 2);
+    node.apply_at(node.state.time(), destroy(&node)).unwrap();
+    assert!(node.state.encryption_key(&gone).is_some());
+
+    assert_eq!(node.run(Command::Resume(Resume { epoch: 3 })), Err(Refusal::Conflict));
+    assert!(node.state.is_held());
+    for _ in 0..2 {
+        node.run(Command::Resume(Resume { epoch: 2 })).unwrap();
+    }
+    assert!(!node.state.is_held());
+    node.run(begin).unwrap();
+    assert_eq!(purge(&mut node, 8), 1);
+    node.apply_at(node.state.time(), destroy(&node)).unwrap();
+    assert!(node.state.encryption_key(&gone).is_none());
+    assert!(Node::new().run(Command::Resume(Resume { epoch: 1 })).is_err());
+}
+
+/// A node whose history goes on after a state was saved: keys and users end, a secret is deleted.
+fn saved_and_gone_on() -> (State, Node) {
+    let mut node = Node::new();
+    let (destroyed, rotated) = (node.create_key(2), node.create_key(ROTATED));
+    let user = node.create_user("alice");
+    let own = |number: u32| IdentityChange::CreateAccessKey {
+        owner: Owner::User(user),
+        id: key(&format!("AKIAALICE{number}")),
+        secret: bytes("sealed"),
+    };
+    for number in 1..=2 {
+        node.change_identity(own(number)).unwrap();
+    }
+    for secret in ["a", "b", "c"] {
+        node.create(secret, "1", Some("old")).unwrap();
+        set_policy(&mut node, secret, "old");
+    }
+    let saved = node.state.clone();
+
+    node.change_identity(IdentityChange::DeleteAccessKey(key("AKIAALICE1"))).unwrap();
+    node.create_role("later");
+    node.put("a", "2", "new", "AWSCURRENT").unwrap();
+    node.change_key(rotated, rotate(2, RotationKind::OnDemand)).unwrap();
+    let to = KeyVersion { key: rotated, material: 2 };
+    let (cursor, next, secrets, failed, rewraps) = (SecretUid(0), None, 3, 0, Vec::new());
+    node.run(Command::RewrapDataKeys(RewrapDataKeys { to, cursor, next, secrets, failed, rewraps })).unwrap();
+    set_policy(&mut node, "a", "new");
+    node.delete("b", DeleteMode::Force).unwrap();
+    node.change_key(destroyed, KeyChange::ScheduleDeletion { window_days: 7 }).unwrap();
+    node.pass(8 * DAY_MS);
+    node.run(Command::PurgeKeys(PurgeKeys { keys: vec![destroyed], not_after: node.now })).unwrap();
+    (saved, node)
+}
+
+fn policy(name: &str) -> Arc<str> {
+    let rest = r#""Effect":"Deny","Principal":"*","Action":"secretsmanager:DeleteSecret","Resource":"*"}}"#;
+    format!(r#"{{"Statement":{{"Sid":"{name}",{rest}"#).into()
+}
+
+fn set_policy(node: &mut Node, secret: &str, name: &str) {
+    let target = node.secret(secret).arn.clone();
+    node.run(Command::PutResourcePolicy(PutResourcePolicy { target, policy: policy(name) })).unwrap();
+}
+
+#[test]
+fn what_has_ended_stays_ended_when_the_secrets_go_back() {
+    let (saved, now) = saved_and_gone_on();
+    let ended = now.state.ended_since(&saved);
+    assert_eq!(ended, Ended { access_keys: 1, encryption_keys: 1, ..Ended::default() });
+    assert_eq!(saved.ended_since(&saved), Ended::default());
+
+    let back = now.state.with_secrets_of(&saved).unwrap();
+    let node = begun(back.found(found(1)).unwrap(), now.now);
+    assert!(node.state.access_key(&key("AKIAALICE1")).is_none());
+    assert!(node.state.access_key(&key("AKIAALICE2")).is_some());
+    assert_eq!(node.state.secret_count(), 3);
+    for secret in ["a", "b", "c"] {
+        assert_eq!(node.secret(secret).versions.len(), 1, "{secret}");
+    }
+    for (secret, expected) in [("a", "new"), ("b", "old"), ("c", "old")] {
+        let found = node.state.resource_policy(node.secret(secret)).unwrap();
+        assert_eq!(**found, *policy(expected), "{secret}");
+    }
+    // Values of then are under the material of then.
+    let rewrap = |state: &State| state.rewrap_job(state.encryption_key(&id_of(ROTATED)).unwrap()).unwrap().clone();
+    assert!(rewrap(&now.state).finished.is_some());
+    assert_eq!((rewrap(&node.state).material, rewrap(&node.state).finished), (2, None));
+}
+
+/// Begins a rotation of a secret, which fails.
+fn fail_to_rotate(node: &mut Node, secret: &str, version: &str) {
+    let (target, token) = (node.secret(secret).arn.clone(), token(version));
+    let (function, immediately) = (Some(FUNCTION.into()), false);
+    let rules = Some(RotationRules { schedule: RotationSchedule::AfterDays(30), duration: None });
+    let rotation = RotateSecret { target: target.clone(), token: token.clone(), function, rules, immediately };
+    node.run(Command::RotateSecret(rotation)).unwrap();
+    let change = RotationChange::Failed { step: RotationStep::TestSecret, reason: "no answer".into(), retry_at: None };
+    node.run(Command::ChangeRotation(ChangeRotation { target, token, change })).unwrap();
+    node.pass(1_000);
+}
+
+#[test]
+fn past_rotations_go_back_with_their_secrets() {
+    let mut node = Node::at_newest_level();
+    for secret in ["kept", "deleted"] {
+        node.create(secret, "1", Some("old")).unwrap();
+        fail_to_rotate(&mut node, secret, "2");
+        fail_to_rotate(&mut node, secret, "3");
+    }
+    let (saved, deleted) = (node.state.clone(), node.secret("deleted").uid);
+    fail_to_rotate(&mut node, "kept", "4");
+    node.delete("deleted", DeleteMode::Force).unwrap();
+    node.create("later", "1", Some("new")).unwrap();
+    fail_to_rotate(&mut node, "later", "2");
+    fail_to_rotate(&mut node, "later", "3");
+
+    let secrets = [node.secret("kept").uid, deleted, node.secret("later").uid];
+    let counts = |state: &State| secrets.map(|secret| state.past_rotations(secret).len());
+    assert_eq!(counts(&node.state), [2, 0, 1]);
+    assert_eq!(counts(&node.state.with_secrets_of(&saved).unwrap()), [1, 1, 0]);
+}
+
+/// Restores three times at `level`, each time from the fifth entry of the previous epoch.
+fn restored_three_times(level: Level) -> State {
+    (1..=3).fold(Node::new().state, |state, lineage| {
+        let from_index = u64::from(lineage - 1) * A_LIFE + 5;
+        state.found(Found { from_index, level, ..found(lineage) }).unwrap()
+    })
+}
+
+#[test]
+fn ancestry_spans_all_restores() {
+    let lineage = |id| Some(Lineage([id; 16]));
+    let first = Node::new().state;
+    assert_eq!((first.descends_from(None, 9), first.descends_from(lineage(1), 0)), (Some(true), Some(false)));
+    let state = restored_three_times(Level(3));
+    for (lineage, last) in [(None, 5), (lineage(1), A_LIFE + 5), (lineage(2), 2 * A_LIFE + 5)] {
+        assert_eq!(state.descends_from(lineage, last), Some(true));
+        assert_eq!(state.descends_from(lineage, last + 1), Some(false));
+    }
+    assert_eq!(state.descends_from(lineage(3), u64::MAX), Some(true));
+    assert_eq!(state.descends_from(lineage(9), 0), Some(false));
+}
+
+#[test]
+fn level_2_knows_only_the_parent_epoch() {
+    let mut downgraded = begun(restored_three_times(Level(3)), START);
+    downgraded.run(Command::SetLevel(SetLevel { from: Level(3), to: Level(2), held: true })).unwrap();
+    for state in [restored_three_times(Level(2)), downgraded.state] {
+        assert!(state.founding().unwrap().ancestors.is_empty());
+        assert_eq!(state.descends_from(Some(Lineage([2; 16])), 2 * A_LIFE), Some(true));
+        assert_eq!(state.descends_from(None, 5), None);
+    }
+}
+
+#[test]
+fn access_keys_can_be_shut_out_at_once() {
+    let (_, node) = saved_and_gone_on();
+    let mut state = node.state.found(found(1)).unwrap();
+    let kept = state.recovery_bindings(&[]);
+    assert_eq!((kept.len(), state.revoke_credentials(&kept).len()), (1, 2));
+    assert_eq!(state.revoke_credentials(&kept), []);
+    assert!(state.binding(&kept[0].name).is_some());
+    let node = begun(state, node.now);
+    assert!(!node.state.access_key(&key("AKIAROOT")).unwrap().active);
+}
+
+#[test]
+fn another_cluster_gets_keys_of_its_own_and_touches_nothing() {
+    let (_, mut node) = saved_and_gone_on();
+    let rotation = RotateSecret {
+        target: node.secret("a").arn.clone(),
+        token: token("r"),
+        function: Some(FUNCTION.into()),
+        rules: Some(RotationRules { schedule: RotationSchedule::AfterDays(30), duration: None }),
+        immediately: true,
+    };
+    node.run(Command::RotateSecret(rotation)).unwrap();
+    let sealed: Vec<_> = node.state.sealed_keys().map(|(key, from)| (key, from.clone())).collect();
+    let again = sealed.into_iter().map(|(key, from)| Resealed { key, from, to: bytes("sealed again") });
+    let copy = node.state.clone().for_another_cluster(again.collect());
+    let copy = begun(copy.found(Found { keyring: None, former: Vec::new(), ..found(1) }).unwrap(), node.now);
+    assert!(copy.state.sealed_keys().all(|(_, sealed)| *sealed == bytes("sealed again")));
+    assert!(!copy.state.access_key(&key("AKIAROOT")).unwrap().active);
+    assert!(!copy.secret("a").rotation.as_ref().unwrap().enabled);
+    assert!(copy.state.rotation_job(copy.secret("a").uid).is_none());
+    assert!(copy.state.keyring().is_none() && copy.state.founding().unwrap().former.is_empty());
+    assert_eq!(copy.state.secret_count(), node.state.secret_count());
+}

@@ -1,0 +1,4 @@
+//! Rotation configuration and rotation jobs.
+
+mod config;
+mod jobs;

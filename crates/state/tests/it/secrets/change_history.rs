@@ -1,0 +1,97 @@
+//! The history of changes: what a watch resumes by.
+
+use state::{Access, Applied, BeginHistory, Command, DeleteMode, Forget, History, TagResource, Touch};
+use types::{Tag, limits};
+
+use crate::support::node::Node;
+
+fn begin(node: &mut Node, id: u8) {
+    assert_eq!(node.run(Command::BeginHistory(BeginHistory { id: [id; 16] })), Ok(Applied::HistoryBegun));
+}
+
+/// The indexes of the last change of the secret `a`, and of its values, labels or deletion.
+fn changed(node: &Node) -> (u64, u64) {
+    let secret = node.secret("a");
+    (secret.changed_at, secret.value_changed_at)
+}
+
+fn names_changed(node: &Node, before: &Node) -> Vec<String> {
+    let mut names: Vec<_> =
+        node.state.secrets_changed_since(&before.state).map(|secret| secret.name.to_string()).collect();
+    names.sort_unstable();
+    names
+}
+
+#[test]
+fn nothing_is_noted_before_the_history_begins_and_it_begins_once() {
+    let mut node = Node::new();
+    node.create("a", "1", Some("v")).unwrap();
+    node.create("b", "1", None).unwrap();
+    node.delete("b", DeleteMode::Force).unwrap();
+    assert_eq!((changed(&node), node.state.history(), node.state.gone_after(0).count()), ((0, 0), None, 0));
+    begin(&mut node, 1);
+    let history = History { id: [1; 16], since: node.index, forgotten_through: 0 };
+    begin(&mut node, 2);
+    assert_eq!(node.state.history(), Some(&history));
+    assert_eq!(Node::empty().run(Command::BeginHistory(BeginHistory { id: [1; 16] })), Err(state::Refusal::Conflict));
+}
+
+#[test]
+fn each_change_has_its_index_and_those_of_values_apart() {
+    let mut node = Node::new();
+    begin(&mut node, 1);
+    node.create("a", "1", Some("v")).unwrap();
+    assert_eq!(changed(&node), (node.index, node.index));
+    node.put("a", "2", "w", "AWSPENDING").unwrap();
+    assert_eq!(changed(&node), (node.index, node.index));
+    let put = node.index;
+    let tags = vec![Tag { key: "team".into(), value: "blue".into() }];
+    let target = node.secret("a").arn.clone();
+    node.run(Command::TagResource(TagResource { target, tags })).unwrap();
+    assert_eq!(changed(&node), (node.index, put));
+
+    // A read is no change.
+    let before = node.clone();
+    let access = Access { secret: node.secret("a").uid, part: 0 };
+    node.run(Command::Touch(Touch { day: node.now.start_of_day(), entries: vec![access] })).unwrap();
+    assert!(node.secret("a").last_accessed.is_some());
+    assert_eq!((changed(&node), names_changed(&node, &before)), (changed(&before), Vec::new()));
+
+    node.move_stage("a", "AWSCURRENT", "2", "1").unwrap();
+    assert_eq!(changed(&node), (node.index, node.index));
+    node.delete("a", DeleteMode::Window { days: 7 }).unwrap();
+    assert_eq!(changed(&node), (node.index, node.index));
+    node.restore("a").unwrap();
+    assert_eq!(changed(&node), (node.index, node.index));
+    assert_eq!(names_changed(&node, &before), ["a"]);
+}
+
+#[test]
+fn secrets_that_are_gone_are_remembered_for_a_while() {
+    let mut node = Node::at_newest_level();
+    begin(&mut node, 1);
+    for name in ["a", "b"] {
+        node.create(name, "1", Some("v")).unwrap();
+    }
+    let before = node.clone();
+    node.delete("a", DeleteMode::Force).unwrap();
+    let first = node.index;
+    let gone = |node: &Node, index| -> Vec<String> {
+        node.state.gone_after(index).map(|gone| gone.name.to_string()).collect()
+    };
+    assert_eq!((gone(&node, 0), gone(&node, first)), (vec!["a".to_owned()], Vec::new()));
+    assert_eq!(node.state.gone(before.secret("a").uid).unwrap().index, first);
+    assert_eq!(names_changed(&node, &before), ["a"]);
+    node.pass(u64::try_from(limits::GONE_SECRET_AGE.as_millis()).unwrap() + 1);
+    let idle = node.clone();
+    node.delete("b", DeleteMode::Force).unwrap();
+    assert_eq!(gone(&node, 0), ["b"]);
+    assert_eq!(node.state.history().unwrap().forgotten_through, first);
+
+    // A command of the cluster ends the memory if no other secret goes.
+    let mut node = idle;
+    assert!(node.state.has_to_forget(0, node.now));
+    node.run(Command::Forget(Forget { results_through: 0 })).unwrap();
+    assert_eq!((gone(&node, 0), node.state.history().unwrap().forgotten_through), (Vec::new(), first));
+    assert!(!node.state.has_to_forget(0, node.now));
+}

@@ -1,0 +1,172 @@
+//! Whole checkpoints: when they come, and what becomes of the files before them.
+
+use super::*;
+use crate::checkpoint::sled_store::Step;
+
+fn holds(path: &Path, part: &[u8]) -> bool {
+    fs::read_dir(path).unwrap().any(|entry| {
+        let entry = entry.unwrap().path();
+        if entry.is_dir() {
+            holds(&entry, part)
+        } else {
+            fs::read(entry).unwrap().windows(part.len()).any(|it| it == part)
+        }
+    })
+}
+
+#[test]
+fn what_is_replaced_brings_a_whole_checkpoint() {
+    let mut history = History::new(16);
+    history.run(100);
+    let place = SledPlace::holding(&history);
+    let (store, _) = place.open().unwrap();
+    store.set_spare_entries(500);
+    store.set_spare_bytes(u64::MAX);
+    let mut wholes = 0;
+    for _ in 0..40 {
+        let previous = history.state.clone();
+        let before = store.current();
+        store.checkpoint(Some(&previous), &history.run(60), history.head()).unwrap();
+        let after = store.current();
+        let bound = (before.records * limits::CHECKPOINT_ENTRIES_PER_RECORD).max(500);
+        let is_whole = after.base == after.checkpoint;
+        assert_eq!(is_whole, before.packed > bound, "{before:?}");
+        if is_whole {
+            wholes += 1;
+            assert_eq!(after.packed, after.records);
+            assert!(after.packed < before.packed);
+        }
+        invariant_packs_of_the_checkpoint_only(&store);
+    }
+    assert!((2..20).contains(&wholes), "{wholes} whole ones");
+    drop(store);
+    assert!(place.open().unwrap().1.unwrap().state == history.state);
+}
+
+#[test]
+fn many_checkpoints_bring_a_whole_one() {
+    let mut history = History::new(17);
+    history.run(10);
+    let place = SledPlace::holding(&history);
+    let (store, _) = place.open().unwrap();
+    make_whole_due(&store, &mut history);
+    let due = store.current();
+    assert_eq!((due.base, due.checkpoint), (1, 1 + limits::CHECKPOINTS_SINCE_WHOLE));
+    let previous = history.state.clone();
+    store.checkpoint(Some(&previous), &history.run(1), history.head()).unwrap();
+    assert_eq!(store.current().base, due.checkpoint + 1);
+    invariant_packs_of_the_checkpoint_only(&store);
+    drop(store);
+    assert!(place.open().unwrap().1.unwrap().state == history.state);
+}
+
+#[test]
+fn a_rewrite_leaves_nothing_of_the_files_before() {
+    let mut history = History::new(3);
+    history.run(400);
+    let place = SledPlace::holding(&history);
+    let (store, _) = place.open().unwrap();
+    assert_eq!(store.holdings(), Holdings { oldest_term: 1, from: 0 });
+    let (_, old) = store.raw().into_iter().find(|(key, _)| key != HEAD).unwrap();
+    let old = &old[old.len() - 64..];
+    drop(store);
+    assert!(holds(&place.path(), old));
+
+    for rewrites in 1..=2 {
+        let (store, _) = place.open().unwrap();
+        store.rewrite(&history.state, history.head()).unwrap();
+        assert_eq!(engines(&place.path()), [format!("sled-{rewrites}")]);
+        assert_eq!(store.holdings().from, history.head().last.index);
+        invariant_packs_of_the_checkpoint_only(&store);
+        drop(store);
+        assert!(!holds(&place.path(), old), "what was sealed before is there still");
+        let (store, loaded) = place.open().unwrap();
+        assert!(loaded.unwrap().state == history.state);
+        assert_eq!(store.holdings().from, history.head().last.index);
+        let previous = history.state.clone();
+        store.checkpoint(Some(&previous), &history.run(50), history.head()).unwrap();
+        drop(store);
+        assert!(place.open().unwrap().1.unwrap().state == history.state);
+    }
+}
+
+#[test]
+fn a_whole_checkpoint_leaves_the_files_before_it() {
+    let (mut large, mut small) = (History::new(21), History::new(22));
+    large.run(400);
+    small.run(5);
+    let place = SledPlace::holding(&large);
+    let (store, _) = place.open().unwrap();
+    let before = fsync::bytes_of(&place.path()).unwrap();
+    store.checkpoint(None, &small.state, small.head()).unwrap();
+    assert_eq!(engines(&place.path()), ["sled-1"]);
+    let after = fsync::bytes_of(&place.path()).unwrap();
+    assert!(after < before, "{after} bytes after {before}");
+    let previous = small.state.clone();
+    store.checkpoint(Some(&previous), &small.run(20), small.head()).unwrap();
+    drop(store);
+    assert!(place.open().unwrap().1.unwrap().state == small.state);
+}
+
+/// An idle cluster takes no checkpoint after the one that has lost its records.
+#[test]
+fn files_that_are_mostly_dead_are_written_anew_at_once() {
+    let (mut large, mut small) = (History::new(21), History::new(22));
+    large.run(400);
+    small.run(5);
+    let place = SledPlace::holding(&large);
+    let (store, _) = place.open().unwrap();
+    store.set_spare_bytes(u64::MAX);
+    store.checkpoint(Some(&large.state), &small.state, small.head()).unwrap();
+    assert_eq!(engines(&place.path()), ["sled"], "small files are no matter");
+
+    store.set_spare_bytes(0);
+    let mut packs = 0;
+    store.set_probe(Box::new(move |step| {
+        packs += usize::from(step == Step::Packs);
+        if packs == 2 { Err(StateStoreError::Failed) } else { Ok(()) }
+    }));
+    let previous = small.state.clone();
+    store.checkpoint(Some(&previous), &small.run(1), small.head()).unwrap();
+    assert_eq!(engines(&place.path()), ["sled"], "new files that fail leave the old ones in use");
+    store.set_probe(Box::new(|_| Ok(())));
+    let previous = small.state.clone();
+    store.checkpoint(Some(&previous), &small.run(1), small.head()).unwrap();
+    assert_eq!(engines(&place.path()), ["sled-1"]);
+    assert_eq!(store.current().packed, store.current().records);
+    drop(store);
+    assert!(place.open().unwrap().1.unwrap().state == small.state);
+}
+
+#[test]
+fn the_oldest_term_is_known_after_every_way_to_write() {
+    let directory = directory();
+    let keyfile = key_service::Keyfile::create(directory.path().join("keyfile")).unwrap();
+    let now = types::Timestamp::from_millis(1);
+    let (mut keyring, unsealed) = key_service::Keyring::create(ClusterId([1; 16]), &[&keyfile], now).unwrap();
+    let place = SledPlace { directory, barrier: Arc::new(unsealed.barrier) };
+    let mut history = History::new(4);
+    let (store, _) = place.open().unwrap();
+    assert_eq!(store.holdings().oldest_term, 1, "its head is sealed");
+    store.checkpoint(None, &history.run(100), history.head()).unwrap();
+
+    place.barrier.adopt(&keyring.add_term(&unsealed.root, now).unwrap());
+    let previous = history.state.clone();
+    store.checkpoint(Some(&previous), &history.run(10), history.head()).unwrap();
+    assert_eq!(store.holdings().oldest_term, 1, "the base is under the first term");
+    drop(store);
+    let (store, _) = place.open().unwrap();
+    assert_eq!(store.holdings().oldest_term, 1);
+    store.rewrite(&history.state, history.head()).unwrap();
+    assert_eq!(store.holdings().oldest_term, 2);
+
+    place.barrier.adopt(&keyring.add_term(&unsealed.root, now).unwrap());
+    store.checkpoint(None, &history.run(10), history.head()).unwrap();
+    assert_eq!(store.holdings().oldest_term, 3, "a whole one needs nothing before it");
+    drop(store);
+    // Nothing of it needs the terms that are said not to be needed.
+    place.barrier.retire_before(3);
+    let (store, loaded) = place.open().unwrap();
+    assert!(loaded.unwrap().state == history.state);
+    assert_eq!(store.holdings().oldest_term, 3);
+}
