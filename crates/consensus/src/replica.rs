@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
-use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::{Duration, Instant};
@@ -164,42 +163,11 @@ impl Replica {
             move || Stores::open(&data_dir, cluster, node, barrier, levels, tuning.log)
         });
         let stores = opened.await.map_err(io::Error::other)??;
-        Self::start_on(stores, config, tuning.retention).await
+        Box::pin(Self::start_on(stores, config, tuning.retention)).await
     }
 
-    /// Starts on stores that are open. The tasks here are seldom busy. The caller's crate compiles them, and in a
-    /// release that is the binary, which is not optimized.
+    /// Starts Raft and the background tasks on open stores. Tests call this directly to inject a faulty log.
     pub(crate) async fn start_on(
-        stores: Stores,
-        config: ReplicaConfig,
-        retention: Retention,
-    ) -> Result<Self, StartError> {
-        let Self { inner } = Self::starting(stores, config, retention).await?;
-        tasks::spawn(status::log_changes(inner.server.clone()));
-        tasks::spawn(checkpoint::run(Arc::downgrade(&inner)));
-        tasks::spawn(eviction::run(Arc::downgrade(&inner)));
-        tasks::spawn(purge::run(Arc::downgrade(&inner)));
-        tasks::spawn(gc::run(Arc::downgrade(&inner)));
-        tasks::spawn(rollback_detection::run(Arc::downgrade(&inner)));
-        tasks::spawn(latency::run(Arc::downgrade(&inner)));
-        tasks::spawn(upgrade::run(Arc::downgrade(&inner)));
-        tasks::spawn(state_digests::run(Arc::downgrade(&inner), inner.publisher.digests.clone()));
-        tasks::spawn(audit_replication::lead_with_trail(Arc::downgrade(&inner)));
-        tasks::spawn(fencing::run(Arc::downgrade(&inner)));
-        tasks::spawn(trust::run(Arc::downgrade(&inner)));
-        Ok(Self { inner })
-    }
-
-    /// The start of Raft in a box, so that this crate compiles and optimizes Raft and the tasks that requests wait for.
-    fn starting(
-        stores: Stores,
-        config: ReplicaConfig,
-        retention: Retention,
-    ) -> Pin<Box<dyn Future<Output = Result<Self, StartError>> + Send>> {
-        Box::pin(Self::start_raft(stores, config, retention))
-    }
-
-    async fn start_raft(
         Stores { dir, log, state, loaded }: Stores,
         config: ReplicaConfig,
         retention: Retention,
@@ -282,6 +250,18 @@ impl Replica {
         tasks::spawn(read_index::run_rounds(Arc::downgrade(&inner), waiting));
         tasks::spawn(notice_catching_up(Arc::downgrade(&inner)));
         tasks::spawn(quorum::watch(Arc::downgrade(&inner)));
+        tasks::spawn(status::log_changes(inner.server.clone()));
+        tasks::spawn(checkpoint::run(Arc::downgrade(&inner)));
+        tasks::spawn(eviction::run(Arc::downgrade(&inner)));
+        tasks::spawn(purge::run(Arc::downgrade(&inner)));
+        tasks::spawn(gc::run(Arc::downgrade(&inner)));
+        tasks::spawn(rollback_detection::run(Arc::downgrade(&inner)));
+        tasks::spawn(latency::run(Arc::downgrade(&inner)));
+        tasks::spawn(upgrade::run(Arc::downgrade(&inner)));
+        tasks::spawn(state_digests::run(Arc::downgrade(&inner), inner.publisher.digests.clone()));
+        tasks::spawn(audit_replication::lead_with_trail(Arc::downgrade(&inner)));
+        tasks::spawn(fencing::run(Arc::downgrade(&inner)));
+        tasks::spawn(trust::run(Arc::downgrade(&inner)));
         Ok(Self { inner })
     }
 

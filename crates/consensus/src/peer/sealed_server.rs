@@ -52,8 +52,7 @@ impl SealedPeer {
         Self { version, cluster, node, known: Arc::new(known), mark: Arc::new(mark) }
     }
 
-    /// The routes of the peer port. They are seldom asked, so the caller's crate compiles them, without optimization.
-    #[inline]
+    /// The routes of the peer port.
     pub fn into_routes(self) -> Routes {
         Routes::new(Gate::new(RaftServer::new(self)))
     }
