@@ -16,6 +16,7 @@ use crate::state::State;
 pub(super) const OUTCOMES_SINCE: Level = Level(3);
 
 const NO_TOPIC: &str = "the alarm's account and region have no such topic";
+const DENIED: &str = "the topic policy does not allow this alarm to publish";
 const NO_SUBSCRIPTIONS: &str = "the topic has no subscriptions";
 const HELD: &str = "delivery is paused after a restore, until `conclave cluster resume`";
 const EVICTED: &str = "the message was dropped because too many newer ones are queued";
@@ -68,6 +69,12 @@ impl State {
             self.add_notice(&topic, text.clone());
         }
         let (summary, data) = outcome.describe(arn, self.time, is_tracked.then_some(&*text.id));
+        self.note_event(alarm, AlarmEventKind::Action, summary, data);
+    }
+
+    /// Records in an alarm's history that the policy of a topic rejected its message.
+    pub(super) fn note_denied_action(&mut self, alarm: &Alarm, topic_arn: &str) {
+        let (summary, data) = ActionOutcome::Failed(DENIED).describe(topic_arn, self.time, None);
         self.note_event(alarm, AlarmEventKind::Action, summary, data);
     }
 

@@ -8,10 +8,7 @@ use std::sync::Arc;
 
 use types::{AccountId, ApiError, Namespace};
 
-use super::{
-    Alarm, AlarmChange, AlarmEdit, AlarmEventKind, AlarmState, EditAlarms, Monitoring, PutTopic, SINCE, Topic,
-    TopicTerms,
-};
+use super::{Alarm, AlarmChange, AlarmEdit, AlarmState, EditAlarms, Monitoring, PutTopic, SINCE, Topic, TopicTerms};
 use crate::cluster::level::Level;
 use crate::iam::Document;
 use crate::state::State;
@@ -37,17 +34,6 @@ impl State {
     /// MalformedPolicyDocument if a user or role of the account does not exist.
     pub fn topic_policy_document(&self, account: AccountId, text: Arc<str>) -> Result<Document, ApiError> {
         self.resource_document(account, text)
-    }
-
-    /// Records in an alarm's history that the policy of a topic rejected its message.
-    pub(super) fn note_denied_action(&mut self, alarm: &Alarm, topic_arn: &str) {
-        let summary =
-            format!("Failed to execute action {topic_arn}: the topic policy does not allow this alarm to publish");
-        // A topic's ARN needs no escaping in JSON.
-        let at = self.time.as_millis();
-        let data =
-            format!(r#"{{"actionState":"Failed","stateUpdateTimestamp":{at},"notificationResource":"{topic_arn}"}}"#);
-        self.note_event(alarm, AlarmEventKind::Action, summary, data.into());
     }
 }
 
