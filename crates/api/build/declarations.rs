@@ -1,0 +1,111 @@
+//! The files to compile, and the facts about operations and fields that protobuf cannot express.
+
+/// Modules for the inputs, with the files that declare them.
+pub(crate) const MODULES: &[(&str, &str)] = &[
+    ("secrets", "conclave/secrets/v1/secrets.proto"),
+    ("keys", "conclave/keys/v1/keys.proto"),
+    ("identity", "conclave/identity/v1/identity.proto"),
+    ("sessions", "conclave/identity/v1/sessions.proto"),
+    ("mfa_devices", "conclave/identity/v1/mfa_devices.proto"),
+    ("oidc_providers", "conclave/identity/v1/oidc_providers.proto"),
+    ("cluster", "conclave/cluster/v1/cluster.proto"),
+    ("accounts", "conclave/cluster/v1/accounts.proto"),
+    ("backups", "conclave/cluster/v1/backups.proto"),
+    ("rotations", "conclave/rotations/v1/rotations.proto"),
+    ("audit", "conclave/audit/v1/audit.proto"),
+    ("monitoring", "conclave/monitoring/v1/monitoring.proto"),
+    ("topics", "conclave/topics/v1/topics.proto"),
+    ("logs", "conclave/logs/v1/logs.proto"),
+    ("login_profiles", "conclave/identity/v1/login_profiles.proto"),
+    ("console", "conclave/console/v1/console.proto"),
+];
+/// Members that only AWS has.
+pub(crate) const ONLY_AWS: &str = "only_aws.proto";
+
+/// gRPC services whose operations AWS has too, with the name of AWS's service in signatures.
+pub(crate) const AWS_SERVICES: &[(&str, &str)] = &[
+    ("conclave.secrets.v1.Secrets", "secretsmanager"),
+    ("conclave.keys.v1.Keys", "kms"),
+    ("conclave.identity.v1.Identity", "iam"),
+    ("conclave.identity.v1.LoginProfiles", "iam"),
+    ("conclave.identity.v1.MfaDevices", "iam"),
+    ("conclave.identity.v1.OidcProviders", "iam"),
+    ("conclave.identity.v1.Sessions", "sts"),
+    ("conclave.audit.v1.Audit", "cloudtrail"),
+    ("conclave.monitoring.v1.Monitoring", "monitoring"),
+    ("conclave.topics.v1.Topics", "sns"),
+    ("conclave.logs.v1.Logs", "logs"),
+];
+/// Operations of those services that AWS does not have.
+pub(crate) const NOT_OF_AWS: &[&str] = &[
+    "BindCertificate",
+    "UnbindCertificate",
+    "ListCertificateBindings",
+    "ExplainDecision",
+    "UpdateOpenIDConnectProviderKeys",
+    "UpdateOpenIDConnectProviderTokenReview",
+    "RevokeRoleSessions",
+    "RevokeUserSessions",
+    "SearchEvents",
+];
+
+/// Parts of names that AWS spells in another way than `proto/`.
+pub(crate) const SPELLINGS: &[(&str, &str)] = &[
+    ("Mfa", "MFA"),
+    ("Oidc", "OpenIDConnect"),
+    ("OpenIdConnect", "OpenIDConnect"),
+    ("ClientId", "ClientID"),
+    ("CrossAccountPrimaryArn", "CrossAccountPrimaryARN"),
+    ("CrossAccountReplicaArn", "CrossAccountReplicaARN"),
+    ("ReplicationRoleArn", "ReplicationRoleARN"),
+    ("RotationLambdaArn", "RotationLambdaARN"),
+    ("TrailArn", "TrailARN"),
+    ("OkActions", "OKActions"),
+    // CloudTrail has both spellings in one API.
+    ("TrailList", "trailList"),
+    ("TrailNameList", "trailNameList"),
+    ("IncludeShadowTrails", "includeShadowTrails"),
+];
+/// The package whose service spells `ResourceARN`, and the one whose members begin with a small letter.
+pub(crate) const CLOUDWATCH: &str = "conclave.monitoring.v1";
+pub(crate) const LOGS: &str = "conclave.logs.v1";
+/// Secret members of requests. They are zeroed after use.
+pub(crate) const SECRET: &[&str] = &[
+    "authentication_code1",
+    "authentication_code2",
+    "new_password",
+    "old_password",
+    "passphrase",
+    "password",
+    "plaintext",
+    "private_key",
+    "rotation_token",
+    "secret_binary",
+    "secret_string",
+    "server_credential",
+    "share",
+    "token_code",
+    "web_identity_token",
+];
+/// Members that are no secrets and yet are not printed, beside encryption contexts.
+pub(crate) const UNPRINTED: &[&str] = &["endpoint", "grant_token", "grant_tokens"];
+/// Members without `optional` that are present when they are empty: AWS lets them be empty, and requires them.
+pub(crate) const PRESENT_WHEN_EMPTY: &[&str] = &[
+    "conclave.secrets.v1.Tag.value",
+    "conclave.secrets.v1.ExternalSecretRotationMetadataItem.key",
+    "conclave.secrets.v1.ExternalSecretRotationMetadataItem.value",
+    "conclave.keys.v1.Tag.tag_key",
+    "conclave.keys.v1.Tag.tag_value",
+    "conclave.identity.v1.Tag.key",
+    "conclave.identity.v1.Tag.value",
+    "conclave.monitoring.v1.Tag.value",
+    "conclave.topics.v1.Tag.value",
+    "conclave.identity.v1.ContextEntry.context_key_name",
+    "conclave.identity.v1.ContextEntry.context_key_type",
+    "conclave.identity.v1.UpdateOidcProviderThumbprintRequest.thumbprint_list",
+];
+/// Members with `optional` that are absent when they are empty too: loops over pages begin with an empty token, and a
+/// version to read that is not chosen is often an empty text.
+pub(crate) const ABSENT_WHEN_EMPTY: &[&str] = &["marker", "next_token", "version_id", "version_stage"];
+/// Lists of texts whose entries AWS puts into a structure with one member.
+pub(crate) const WITHIN: &[(&str, &str)] = &[("policy_arns", "arn")];

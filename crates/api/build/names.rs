@@ -1,0 +1,48 @@
+//! Derives AWS names, gRPC paths and Rust identifiers from protobuf names.
+
+use protox::prost_reflect::{FieldDescriptor, MessageDescriptor, MethodDescriptor};
+
+use crate::declarations::{AWS_SERVICES, CLOUDWATCH, LOGS, NOT_OF_AWS, SPELLINGS};
+
+/// The name of a message's table.
+pub(crate) fn table(message: &MessageDescriptor) -> String {
+    message.full_name().replace('.', "_").to_uppercase()
+}
+
+pub(crate) fn path(method: &MethodDescriptor) -> String {
+    format!("/{}/{}", method.parent_service().full_name(), method.name())
+}
+
+pub(crate) fn aws_service(method: &MethodDescriptor) -> Option<&'static str> {
+    let service = method.parent_service();
+    let (_, aws) = AWS_SERVICES.iter().find(|(ours, _)| *ours == service.full_name())?;
+    (!NOT_OF_AWS.contains(&operation_name(method).as_str())).then_some(aws)
+}
+
+pub(crate) fn operation_name(method: &MethodDescriptor) -> String {
+    spelled(method.name().to_owned())
+}
+
+/// The name of a member in AWS's API.
+pub(crate) fn aws_name(field: &FieldDescriptor) -> String {
+    let name = in_aws_words(field.name());
+    match field.parent_message().package_name() {
+        CLOUDWATCH if name == "ResourceArn" => "ResourceARN".to_owned(),
+        LOGS => with_small_letter(&name),
+        _ => name,
+    }
+}
+
+pub(crate) fn in_aws_words(name: &str) -> String {
+    let capital = |word: &str| word[..1].to_uppercase() + &word[1..];
+    spelled(name.split('_').map(capital).collect())
+}
+
+/// The name of a member in the records of CloudTrail.
+pub(crate) fn with_small_letter(name: &str) -> String {
+    name[..1].to_lowercase() + &name[1..]
+}
+
+fn spelled(name: String) -> String {
+    SPELLINGS.iter().fold(name, |name, (ours, aws)| name.replace(ours, aws))
+}

@@ -1,0 +1,63 @@
+//! Generates the tables of unary operations and of streaming methods.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::error::Error;
+use std::fmt::Write;
+
+use protox::prost_reflect::MethodDescriptor;
+
+use crate::Generator;
+use crate::names::{aws_service, operation_name, path, table};
+
+impl Generator {
+    /// The operations in their order: by service of AWS, name and path.
+    pub(crate) fn sorted(&self) -> BTreeSet<(Option<&'static str>, String, String)> {
+        let key = |(method, _): (MethodDescriptor, _)| (aws_service(&method), operation_name(&method), path(&method));
+        self.methods().into_iter().map(key).collect()
+    }
+
+    /// Writes the table of operations, and their places by path.
+    pub(crate) fn operations(&mut self) -> Result<(), Box<dyn Error>> {
+        let sorted = self.sorted();
+        let methods = self.methods().into_iter().map(|(method, _)| (path(&method), method));
+        let methods: BTreeMap<String, MethodDescriptor> = methods.collect();
+        writeln!(
+            self.out,
+            "/// All operations, by service of AWS and name.\npub const OPERATIONS: &[Operation] = &TABLE;\n\nstatic TABLE: [Operation; {}] = [",
+            sorted.len()
+        )?;
+        for (place, (aws_service, name, path)) in sorted.iter().enumerate() {
+            let method = &methods[path];
+            let (request, response) = (table(&method.input()), table(&method.output()));
+            write!(
+                self.out,
+                "Operation {{ name: {name:?}, aws_service: {aws_service:?}, path: {path:?}, place: {place}, "
+            )?;
+            writeln!(self.out, "request: &messages::{request}, response: &messages::{response}, absent: None }},")?;
+        }
+        let mut by_path: Vec<usize> = (0..sorted.len()).collect();
+        let paths: Vec<&String> = sorted.iter().map(|(_, _, path)| path).collect();
+        by_path.sort_by_key(|place| paths[*place]);
+        writeln!(
+            self.out,
+            "];\n\n/// Places of the operations, in the order of their paths.\nstatic BY_PATH: [usize; {}] = {by_path:?};\n",
+            sorted.len()
+        )?;
+        Ok(())
+    }
+
+    /// Writes the table of methods that answer with a stream.
+    pub(crate) fn streams(&mut self) -> std::fmt::Result {
+        let methods = self.all_methods().into_iter().filter(|(method, _)| method.is_server_streaming());
+        let rows = methods.map(|(method, _)| {
+            let (request, response) = (table(&method.input()), table(&method.output()));
+            format!(
+                "Stream {{ path: {:?}, request: &messages::{request}, response: &messages::{response} }},\n",
+                path(&method)
+            )
+        });
+        let rows: Vec<String> = rows.collect();
+        let text = "/// Methods that answer with a stream.\npub static STREAMS";
+        writeln!(self.out, "{text}: [Stream; {}] = [\n{}];\n", rows.len(), rows.concat())
+    }
+}
