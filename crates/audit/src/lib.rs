@@ -10,17 +10,15 @@
 //! [`NodeTrail`] keeps the records of a node, and copies of those of the others:
 //!
 //! ```text
-//! commit    writes the records that come together with one sync
-//! beginnings are requests whose answers need not wait for their records
-//! witness   holds the beginnings of other members until their disks have them
-//! run       chains and seals them
-//! archive   compresses those that are older
-//! retention deletes expired records, and evicts those of the largest owners from a full trail
-//! catalog   knows where they are, and find looks through them
-//! rescue    saves what is left of a damaged log
-//! copies    are what peers give each other
-//! verify    follows the chains
-//! backup    copies the trail to a backup destination, and restores it; gaps lists what a restore has lost
+//! record       the record type and its encoding; cloudtrail renders it as a CloudTrail event
+//! trail        the Trail trait and its implementations
+//! write        group commit, intent records and witnesses
+//! store        hash-chained runs, archives and their index
+//! replication  copies of the other nodes' records
+//! retention    expiry, and fair eviction from a full trail
+//! search       queries
+//! verify       hash chain verification
+//! backup       export to a backup destination, and import during a restore
 //! ```
 
 pub mod backup;

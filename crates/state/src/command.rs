@@ -1,4 +1,9 @@
 //! Commands. A command carries everything that `apply` needs, and nothing that `apply` must not see.
+//!
+//! Time, IDs and ciphertext are chosen by the proposer, so every node computes the same state. A proposal also carries
+//! the log index at which it was authorized. If the caller's permissions, the resource policy or a key has changed
+//! since then, `apply` returns Conflict and the service authorizes the request again. A revocation therefore applies to
+//! writes from the moment it is acknowledged.
 
 use std::fmt;
 use std::sync::Arc;

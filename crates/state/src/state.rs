@@ -1,4 +1,8 @@
 //! The whole replicated state, in persistent maps: a clone is O(1) and is a consistent read.
+//!
+//! Values that follow from records, such as a replica's view of its primary or the next rotation date, are computed and
+//! never stored. A record that belongs to a secret must be handled in `State::purge` and `State::copy_belongings`; the
+//! compiler does not detect an omission there.
 
 use std::sync::Arc;
 

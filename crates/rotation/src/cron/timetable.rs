@@ -1,4 +1,6 @@
 //! Cron expressions without the limits of Secrets Manager, in the dialects of EventBridge and crontab.
+//!
+//! Backup schedules use these expressions.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
