@@ -54,7 +54,7 @@ const TABLE: &[(&str, &[&str])] = &[
 ];
 
 /// The composition root, and what is for tests and developers.
-const FREE: &[&str] = &["conclave", "testkit", "xtask", "tests"];
+const FREE: &[&str] = &["bench", "conclave", "testkit", "xtask", "tests"];
 
 /// Libraries that only some of our crates may name.
 const CONFINED: &[(&str, &[&str])] = &[

@@ -69,7 +69,7 @@ pub(crate) fn run(args: &BenchArgs) -> Result<()> {
 fn load(args: &BenchArgs) -> Result<()> {
     let target = target()?;
     let release = target.join("release");
-    Step::cargo("build").args(["build", "--release", "--locked", "--package", "testkit", "--bin", "load"]).run()?;
+    Step::cargo("build").args(["build", "--release", "--locked", "--package", "bench", "--bin", "load"]).run()?;
     let mut load = Step::new("bench", release.join("load")).args(&args.options);
     if !HELP.iter().any(|help| args.has(help)) {
         Step::cargo("build").args(["build", "--release", "--locked", "--package", "conclave"]).run()?;

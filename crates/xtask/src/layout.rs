@@ -30,7 +30,10 @@ fn the_product_uses_no_generated_client_that_only_tests_have() {
     let packages = "keys|identity|rotations|audit|monitoring|topics|logs|console";
     let mut found = Vec::new();
     files(&root().join("crates"), &mut found);
-    let is_product = |file: &PathBuf| !file.strip_prefix(root()).unwrap().to_string_lossy().contains("test");
+    let is_product = |file: &PathBuf| {
+        let path = file.strip_prefix(root()).unwrap();
+        !path.starts_with("crates/bench") && !path.to_string_lossy().contains("test")
+    };
     let names_client = |line: &str| {
         line.contains("_client") && packages.split('|').any(|package| line.contains(&format!("{package}::v1::")))
     };

@@ -25,7 +25,7 @@ pub(super) fn against(options: &[OsString]) -> Result<Vec<OsString>> {
 /// Builds the measuring program in release, and measures.
 pub(super) fn run(options: &[OsString]) -> Result<()> {
     let target = target()?;
-    Step::cargo("build").args(["build", "--release", "--locked", "--package", "testkit", "--bin", PROGRAM]).run()?;
+    Step::cargo("build").args(["build", "--release", "--locked", "--package", "bench", "--bin", PROGRAM]).run()?;
     let files = target.join("bench");
     fs::create_dir_all(&files)?;
     Step::new("bench audit", target.join("release").join(PROGRAM)).args(options).env("TMPDIR", files).run()

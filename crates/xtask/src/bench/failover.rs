@@ -14,7 +14,7 @@ pub(super) const NAME: &str = "failover";
 pub(super) fn run(options: &[OsString]) -> Result<()> {
     let target = target()?;
     let release = target.join("release");
-    for (package, binary) in [("testkit", NAME), ("conclave", "conclave")] {
+    for (package, binary) in [("bench", NAME), ("conclave", "conclave")] {
         let build = ["build", "--release", "--locked", "--package", package, "--bin", binary];
         Step::cargo("build").args(build).run()?;
     }

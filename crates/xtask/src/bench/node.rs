@@ -24,7 +24,7 @@ pub(super) fn run(name: &str, options: &[OsString]) -> Result<()> {
     let target = target()?;
     let is_debug = options.iter().any(|option| option == DEBUG);
     let (profile, built) = if is_debug { ("dev", target.join("debug")) } else { ("release", target.join("release")) };
-    for (package, binary) in [("testkit", name), ("conclave", "conclave")] {
+    for (package, binary) in [("bench", name), ("conclave", "conclave")] {
         let build = ["build", "--profile", profile, "--locked", "--package", package, "--bin", binary];
         Step::cargo("build").args(build).run()?;
     }

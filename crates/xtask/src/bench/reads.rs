@@ -22,7 +22,7 @@ pub(super) fn run(mode: &str, options: &[OsString]) -> Result<()> {
         |arguments: &[&str]| Step::cargo("build").args(["build", "--release", "--locked"]).args(arguments).run();
     let target = target()?;
     let release = target.join("release");
-    build(&["--package", "testkit", "--bin", READS])?;
+    build(&["--package", "bench", "--bin", READS])?;
     let files = target.join("bench");
     fs::create_dir_all(&files)?;
     let of = if mode == CRYPTO { "keys" } else { "policies" };
