@@ -5,7 +5,7 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use testkit::store::{BUCKET, PROFILE};
+use testkit::s3_server::{BUCKET, PROFILE};
 use testkit::{Canary, Cluster, PATIENCE, StoreServer, until};
 
 use crate::backup::files;

@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use state::State;
 use storage::backup::BackupReader;
 use tempfile::TempDir;
-use testkit::store::{BUCKET, PROFILE};
+use testkit::s3_server::{BUCKET, PROFILE};
 use testkit::{Canary, Cluster, PATIENCE, Program, StoreServer, requests, until};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};

@@ -8,7 +8,7 @@ use anyhow::{Context, Result};
 use proto::cluster::v1::CheckpointRequest;
 use proto::cluster::v1::node_checkpoint::Result as Checkpointed;
 use proto::secrets::v1::secrets_client::SecretsClient;
-use testkit::fate::said_unknown;
+use testkit::outcome::said_unknown;
 use testkit::{Cluster, PATIENCE, requests};
 use tokio::task::JoinSet;
 use tonic::transport::Channel;

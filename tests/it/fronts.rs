@@ -8,7 +8,7 @@ use proto::secrets::v1::secrets_client::SecretsClient;
 use regex::{Captures, Regex};
 use serde_json::{Map, Value, json};
 use testkit::SignedClient;
-use testkit::fate::refusal;
+use testkit::outcome::refusal;
 use tonic::transport::Channel;
 use types::Timestamp;
 

@@ -12,8 +12,8 @@ use http_body_util::{BodyExt, Full, StreamBody};
 use proto::secrets::v1::secrets_client::SecretsClient;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde_json::{Value, json};
-use testkit::fate::refusal;
-use testkit::{Cluster, PATIENCE, SignedClient, costly, requests, until_async};
+use testkit::outcome::refusal;
+use testkit::{Cluster, PATIENCE, SignedClient, expensive_requests, requests, until_async};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::task::{JoinHandle, JoinSet};
@@ -109,14 +109,14 @@ async fn the_most_expensive_listings_leave_the_leader_in_its_place() {
     let leader = cluster.leader(None).await.unwrap();
     let client = cluster.signed(leader).unwrap();
     for name in ["costly/1", "costly/2"] {
-        let created = client.call("CreateSecret", &costly::secret(name)).await.unwrap();
+        let created = client.call("CreateSecret", &expensive_requests::secret(name)).await.unwrap();
         assert_eq!(created.status, StatusCode::OK, "{}", created.body);
     }
     let before = leadership(&cluster, leader).await;
     let listings = (0..COSTLY_REQUESTS).map(|number| {
         let operation = if number % 2 == 0 { "ListSecrets" } else { "BatchGetSecretValue" };
         let client = client.clone();
-        async move { client.call(operation, &json!({"Filters": costly::filters()})).await.unwrap() }
+        async move { client.call(operation, &json!({"Filters": expensive_requests::filters()})).await.unwrap() }
     });
     for answer in listings.collect::<JoinSet<_>>().join_all().await {
         // On a slow machine some come too late.

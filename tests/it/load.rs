@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use proto::secrets::v1::secrets_client::SecretsClient;
-use testkit::fate::refusal;
 use testkit::oracle::Seen;
+use testkit::outcome::refusal;
 use testkit::{Cluster, Fate, Oracle, PATIENCE, Ticks, judge, requests, until_async};
 use tokio::task::JoinSet;
 use tonic::Status;

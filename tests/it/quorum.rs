@@ -5,7 +5,7 @@ use std::time::Duration;
 use http::StatusCode;
 use proto::cluster::v1::cluster_client::ClusterClient;
 use proto::cluster::v1::{NodeFacts, Role, StatusRequest};
-use testkit::fate::refusal;
+use testkit::outcome::refusal;
 use testkit::{Cluster, Links, PATIENCE, requests, until_async};
 use tonic::Code;
 use uuid::Uuid;

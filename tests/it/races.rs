@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use proto::secrets::v1 as pb;
 use proto::secrets::v1::secrets_client::SecretsClient;
 use serde_json::{Value, json};
-use testkit::fate::refusal;
+use testkit::outcome::refusal;
 use testkit::requests::{create_secret, put_secret_value, secret_value};
 use testkit::{Cluster, SignedClient};
 use tokio::sync::Barrier;

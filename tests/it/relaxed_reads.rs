@@ -5,8 +5,8 @@ use std::time::SystemTime;
 
 use http::StatusCode;
 use serde_json::json;
-use testkit::fate::refusal;
-use testkit::signed::Answer;
+use testkit::outcome::refusal;
+use testkit::signed_client::Answer;
 use testkit::{Cluster, SignedClient, requests};
 use tonic::{Request, Response, Status};
 use types::consistency::{AGE_HEADER, APPLIED_INDEX_HEADER, CONSISTENCY_HEADER};

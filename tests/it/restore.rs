@@ -11,7 +11,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde_json::Value;
 use tempfile::TempDir;
-use testkit::store::{BUCKET, PROFILE};
+use testkit::s3_server::{BUCKET, PROFILE};
 use testkit::{Cluster, PATIENCE, SignedClient, StoreServer, until};
 
 use self::node::Restored;

@@ -18,7 +18,7 @@ use client::sessions::RevokeRoleSessionsRequest;
 use net::pki::{CertificateAuthority, PrivateKeyPem};
 use serde_json::{Value, json};
 use testkit::provision::source_root;
-use testkit::signed::Answer;
+use testkit::signed_client::Answer;
 use testkit::{Canary, Cluster, SignedClient};
 
 use crate::canary::expect_clean;

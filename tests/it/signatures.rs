@@ -6,7 +6,7 @@ use bytes::Bytes;
 use http::{HeaderValue, Request, StatusCode};
 use serde_json::json;
 use testkit::Cluster;
-use testkit::signed::Answer;
+use testkit::signed_client::Answer;
 
 const MINUTE: Duration = Duration::from_secs(60);
 

@@ -134,8 +134,9 @@ async fn every_operation_answers_as_if_the_thing_were_not_there(tenants: &Tenant
             assert_eq!(one.status, other.status, "{operation}: {} {}", one.body, other.body);
             let said = (without_names(&one.body, &there), without_names(&other.body, &nowhere));
             assert_eq!(said.0, said.1, "{operation}");
-            let names =
-                |answer: &testkit::signed::Answer| answer.headers.keys().map(ToString::to_string).collect::<Vec<_>>();
+            let names = |answer: &testkit::signed_client::Answer| {
+                answer.headers.keys().map(ToString::to_string).collect::<Vec<_>>()
+            };
             assert_eq!(names(&one), names(&other), "{operation}");
         }
     }

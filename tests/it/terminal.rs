@@ -4,7 +4,7 @@ use std::fs;
 
 use serde_json::json;
 use testkit::Cluster;
-use testkit::calls::{Call, Caller};
+use testkit::bulk_calls::{Call, Caller};
 
 use crate::seal::by_hand::ByHand;
 

@@ -7,7 +7,7 @@ use anyhow::Result;
 use serde_json::json;
 
 use crate::cluster::Cluster;
-use crate::dialog::Dialog;
+use crate::interactive::Dialog;
 use crate::process::Finished;
 use crate::provision::source_root;
 

@@ -30,7 +30,7 @@ use tonic::transport::Channel;
 use crate::links::Links;
 use crate::process::{Program, belongs_to, is_alive, is_stopped, signal};
 use crate::provision::Provision;
-use crate::signed::SignedClient;
+use crate::signed_client::SignedClient;
 use crate::wait::{PATIENCE, until, until_async};
 
 /// Lines of each log that are shown when a test fails.

@@ -5,7 +5,7 @@ use std::path::Path;
 use anyhow::{Result, bail, ensure};
 
 use crate::provision::cargo_tool;
-use crate::scripts;
+use crate::script_lints;
 use crate::step::{Step, both, exists, root, say, target};
 use crate::test::{self, Compiler, TestArgs};
 
@@ -33,7 +33,7 @@ pub(crate) fn run() -> Result<()> {
 /// Runs the gates in the background.
 fn gates(target: &Path) -> Result<()> {
     Step::cargo("format").args(["fmt", "--all", "--check"]).run_in_background()?;
-    scripts::lint(target)?;
+    script_lints::lint(target)?;
     unused_dependencies(target)?;
     denied_dependencies(target)
 }

@@ -6,19 +6,19 @@
 mod bench;
 mod ci;
 mod dist;
-mod previous;
+mod previous_release;
 mod prove;
 mod provision;
-mod scripts;
+mod script_lints;
 mod step;
 mod test;
 
 #[cfg(test)]
-mod arrows;
+mod dependencies;
+#[cfg(test)]
+mod docs;
 #[cfg(test)]
 mod layout;
-#[cfg(test)]
-mod pages;
 
 use std::io::Write;
 use std::process::ExitCode;
@@ -43,7 +43,7 @@ enum Task {
     /// Shows that tests fail when what they promise is broken on purpose.
     Prove(prove::ProveArgs),
     /// Builds the last release, or another revision, for the test that upgrades it.
-    Previous(previous::PreviousArgs),
+    Previous(previous_release::PreviousArgs),
     /// Builds the program for other machines, and its package for Debian, in `target/dist`.
     Dist(dist::DistArgs),
 }
@@ -54,7 +54,7 @@ fn main() -> ExitCode {
         Task::Ci => ci::run(),
         Task::Bench(args) => bench::run(&args),
         Task::Prove(args) => prove::run(&args),
-        Task::Previous(args) => previous::run(&args),
+        Task::Previous(args) => previous_release::run(&args),
         Task::Dist(args) => dist::run(&args),
     };
     match result {

@@ -9,7 +9,7 @@ use aws_lc_rs::hmac;
 use client::Client;
 use client::sessions::GetCallerIdentityRequest;
 use serde_json::Value;
-use testkit::signed::Answer;
+use testkit::signed_client::Answer;
 use testkit::{Cluster, PATIENCE, SignedClient};
 use types::ErrorCode;
 

@@ -18,7 +18,7 @@ use net::pki::{CertificateAuthority, PrivateKeyPem};
 use serde_json::json;
 use state::{CredentialKind as Kind, Revocation};
 use testkit::Cluster;
-use testkit::signed::Answer;
+use testkit::signed_client::Answer;
 
 use super::node::{Credential, Device, Key, Node};
 

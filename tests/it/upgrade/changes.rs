@@ -3,7 +3,7 @@
 use anyhow::Result;
 use serde_json::json;
 use testkit::Cluster;
-use testkit::calls::{Call, Caller};
+use testkit::bulk_calls::{Call, Caller};
 use uuid::Uuid;
 
 use crate::certificates::count;

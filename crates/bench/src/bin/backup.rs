@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail, ensure};
 use clap::Parser;
 use serde_json::json;
-use testkit::calls::{Call, Caller, fill};
+use testkit::bulk_calls::{Call, Caller, fill};
 use testkit::process::resident;
 use testkit::{Cluster, SignedClient};
 use tokio::task::JoinSet;

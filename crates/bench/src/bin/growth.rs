@@ -10,8 +10,8 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use clap::Parser;
 use serde_json::{Value, json};
-use testkit::calls::{Call, Caller, fill};
-use testkit::{Cluster, SignedClient, costly};
+use testkit::bulk_calls::{Call, Caller, fill};
+use testkit::{Cluster, SignedClient, expensive_requests};
 use types::limits;
 use uuid::Uuid;
 
@@ -169,7 +169,7 @@ fn filling(count: usize, key: &str, policy: &str) -> Vec<Vec<Call>> {
         grants.map(|(to, number)| Call::kms("CreateGrant", &grant(to, number))).collect(),
         (0..count * SECRETS_PER_USER).map(|number| Call::secrets("CreateSecret", &secret(number))).collect(),
         (0..WORDY_SECRETS)
-            .map(|number| Call::secrets("CreateSecret", &costly::secret(&format!("wordy/{number}"))))
+            .map(|number| Call::secrets("CreateSecret", &expensive_requests::secret(&format!("wordy/{number}"))))
             .collect(),
     ]
 }
@@ -217,7 +217,7 @@ fn operations(count: usize, scale: usize, key: &str, policy: &str, markers: &Mar
     let context = json!({"tenant": (count - 1).to_string(), "purpose": "growth"});
     let encrypt = json!({"KeyId": key, "Plaintext": "dmFsdWU=", "EncryptionContext": context});
     let sorted = |by: &str| Call::secrets("ListSecrets", &json!({"SortBy": by, "MaxResults": 100}));
-    let filters = costly::filters();
+    let filters = expensive_requests::filters();
     let values: Vec<&Value> = filters[0]["Values"].as_array().into_iter().flatten().take(scale).collect();
     let wordy = json!({"Filters": [{"Key": "name", "Values": ["wordy/"]}, {"Key": "all", "Values": values}]});
     let put = json!({"SecretId": secret, "Tags": [{"Key": "a", "Value": "b"}]});

@@ -13,7 +13,7 @@ use anyhow::{Result, bail};
 use clap::{Parser, ValueEnum};
 use serde_json::json;
 use testkit::Cluster;
-use testkit::calls::{Call, Caller, fill};
+use testkit::bulk_calls::{Call, Caller, fill};
 use testkit::process::resident;
 use types::limits;
 use uuid::Uuid;

@@ -13,7 +13,7 @@ use crate::step::{Step, target};
 /// The first of [`super::BenchArgs`] that selects this benchmark.
 pub(super) const NAME: &str = "audit";
 pub(super) const COST: &str = "audit-cost";
-const PROGRAM: &str = "trail";
+const PROGRAM: &str = "audit_lookup";
 const WITHOUT_AUDIT: &str = "service/unsafe-without-audit";
 
 /// Builds a server without audit records, and adds it to the options of the load generator.

@@ -20,7 +20,7 @@ use proto::secrets::v1::CreateSecretRequest;
 use proto::secrets::v1::secrets_client::SecretsClient;
 use serde_json::json;
 use testkit::process::resident;
-use testkit::{Cluster, SignedClient, costly, requests};
+use testkit::{Cluster, SignedClient, expensive_requests, requests};
 use tokio::task::{JoinHandle, JoinSet};
 use types::limits;
 
@@ -119,12 +119,12 @@ async fn work(args: &Args) -> Result<()> {
     let root = cluster.signed(leader)?;
     let names: Vec<String> = (0..args.secrets).map(|number| format!("costly/{number:05}")).collect();
     for name in &names {
-        let created = root.call("CreateSecret", &costly::secret(name)).await?;
+        let created = root.call("CreateSecret", &expensive_requests::secret(name)).await?;
         ensure!(created.status.is_success(), "CreateSecret: {}", created.body);
     }
     let user = user(&root).await?;
     let ids: Vec<&String> = names.iter().take(limits::BATCH_SECRETS).collect();
-    let agent = "a".repeat(costly::USER_AGENT_CHARS);
+    let agent = "a".repeat(expensive_requests::USER_AGENT_CHARS);
     let kind = |what, client: &SignedClient, operation, body: serde_json::Value, user_agent: &str| Kind {
         what,
         client: client.clone(),
@@ -133,19 +133,19 @@ async fn work(args: &Args) -> Result<()> {
         user_agent: user_agent.to_owned(),
     };
     let kinds = [
-        kind("ListSecrets, filters", &root, "ListSecrets", json!({"Filters": costly::filters()}), "bench"),
+        kind("ListSecrets, filters", &root, "ListSecrets", json!({"Filters": expensive_requests::filters()}), "bench"),
         kind(
             "ListSecrets, filters, by date",
             &root,
             "ListSecrets",
-            json!({"Filters": costly::filters(), "SortBy": "last-changed-date"}),
+            json!({"Filters": expensive_requests::filters(), "SortBy": "last-changed-date"}),
             "bench",
         ),
         kind(
             "BatchGetSecretValue, filters",
             &root,
             "BatchGetSecretValue",
-            json!({"Filters": costly::filters()}),
+            json!({"Filters": expensive_requests::filters()}),
             "bench",
         ),
         kind("BatchGetSecretValue, policy", &user, "BatchGetSecretValue", json!({"SecretIdList": ids}), &agent),
@@ -162,12 +162,12 @@ async fn work(args: &Args) -> Result<()> {
 
 /// A user whose policy is costly.
 async fn user(root: &SignedClient) -> Result<SignedClient> {
-    let done = |answer: testkit::signed::Answer| {
+    let done = |answer: testkit::signed_client::Answer| {
         ensure!(answer.status.is_success(), "{}", answer.body);
         Ok(answer)
     };
     done(root.iam("CreateUser", &[("UserName", USER)]).await?)?;
-    let policy = costly::policy().to_string();
+    let policy = expensive_requests::policy().to_string();
     let put = [("UserName", USER), ("PolicyName", "costly"), ("PolicyDocument", policy.as_str())];
     done(root.iam("PutUserPolicy", &put).await?)?;
     let key = done(root.iam("CreateAccessKey", &[("UserName", USER)]).await?)?;

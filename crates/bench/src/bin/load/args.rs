@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use clap::{Parser, ValueEnum};
 
-use crate::drive::Operation;
+use crate::driver::Operation;
 
 /// Numbers of clients at which HTTP is measured too, unless it is said otherwise.
 const HTTP_CLIENTS: [usize; 2] = [16, 64];

@@ -7,7 +7,7 @@ use testkit::Cluster;
 
 use crate::args::Plan;
 use crate::etcd::EtcdCluster;
-use crate::meter;
+use crate::resource_usage;
 
 pub(crate) const NODES: usize = 3;
 
@@ -66,8 +66,8 @@ impl Clusters {
 
     pub(crate) fn memory(&self) -> Result<Memory> {
         Ok(Memory {
-            conclave: meter::resident(&self.conclave_pids()?)?,
-            etcd: self.etcd.as_ref().map(|etcd| meter::resident(&etcd.pids())).transpose()?,
+            conclave: resource_usage::resident(&self.conclave_pids()?)?,
+            etcd: self.etcd.as_ref().map(|etcd| resource_usage::resident(&etcd.pids())).transpose()?,
         })
     }
 }

@@ -10,19 +10,19 @@
 //! errors, never as requests.
 
 mod args;
-mod cell;
 mod clusters;
-mod contestant;
-mod drive;
+mod driver;
 mod etcd;
 mod etcd_client;
-mod meter;
 mod monitoring;
 mod report;
+mod resource_usage;
 mod scale;
 mod scale_report;
+mod scenario;
 mod sessions;
-mod syncs;
+mod sync_calls;
+mod target;
 
 use std::io::Write;
 
@@ -83,7 +83,7 @@ async fn run(plan: &args::Plan) -> Result<()> {
     let mut report = Report::default();
     for &value_bytes in &plan.value_bytes {
         for &clients in &plan.clients {
-            let cell = cell::measure(plan, value_bytes, clients).await?;
+            let cell = scenario::measure(plan, value_bytes, clients).await?;
             if plan.output == Output::Text {
                 write!(std::io::stdout().lock(), "{}", report::table(&cell))?;
             }

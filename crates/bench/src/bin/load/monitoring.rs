@@ -13,8 +13,8 @@ use proto::monitoring::v1::{DescribeAlarmsRequest, Dimension, PutMetricAlarmRequ
 use testkit::Cluster;
 
 use crate::clusters::Clusters;
-use crate::contestant::Contestant;
-use crate::drive::{self, Extent, Operation, Order};
+use crate::driver::{self, Extent, Operation, Order};
+use crate::target::Contestant;
 use crate::{progress, report, scale_report};
 
 const COUNT_EVERY: Duration = Duration::from_secs(10);
@@ -48,7 +48,7 @@ pub(crate) async fn run(args: &MonitoringArgs) -> Result<()> {
     let mut contestants = Vec::new();
     for clusters in &clusters {
         let mut contestant = Contestant::grpc(clusters, args.clients.into(), CONNECTIONS)?;
-        drive::drive(&mut contestant, Operation::Create, &order(), &value, Extent::Once).await?;
+        driver::drive(&mut contestant, Operation::Create, &order(), &value, Extent::Once).await?;
         contestants.push(contestant);
     }
 
@@ -59,7 +59,7 @@ pub(crate) async fn run(args: &MonitoringArgs) -> Result<()> {
         for which in [pair % 2, 1 - pair % 2] {
             for _lead_then_measured in 0..2 {
                 let time = Extent::During(COUNT_EVERY);
-                let run = drive::drive(&mut contestants[which], Operation::Get, &order(), &value, time).await?;
+                let run = driver::drive(&mut contestants[which], Operation::Get, &order(), &value, time).await?;
                 ensure!(run.errors == 0, "a get has failed: {:?}", run.first_error);
                 figures[which] = (run.per_second, run.server_cpu_us);
             }

@@ -5,11 +5,11 @@ use std::fmt::Write;
 use serde_json::{Value, json};
 
 use crate::args::Plan;
-use crate::cell::{Cell, Measured, Pair};
-use crate::contestant::Front;
-use crate::drive::{Operation, Run};
+use crate::driver::{Operation, Run};
 use crate::etcd;
-use crate::meter;
+use crate::resource_usage;
+use crate::scenario::{Cell, Measured, Pair};
+use crate::target::Front;
 
 /// A figure of a run, for the medians and the ratios.
 type Figure = (&'static str, fn(&Run) -> Option<f64>);
@@ -39,7 +39,7 @@ impl Report {
     /// Everything that was measured, with medians and ratios.
     pub(crate) fn json(&self, plan: &Plan) -> Value {
         json!({
-            "cpus": meter::cpus(),
+            "cpus": resource_usage::cpus(),
             "etcd": plan.etcd.as_deref().and_then(|program| etcd::version(program).ok()),
             "cells": self.cells.iter().map(cell_json).collect::<Vec<_>>(),
         })
@@ -62,7 +62,7 @@ fn write_table(text: &mut String, cell: &Cell) -> std::fmt::Result {
         cell.clients,
         cell.secrets,
         cell.run.as_secs(),
-        meter::cpus()
+        resource_usage::cpus()
     )?;
     writeln!(
         text,

@@ -21,11 +21,11 @@ use types::limits;
 
 use crate::args::{Etcd, Output};
 use crate::clusters::{Clusters, NODES};
-use crate::contestant::{self, Contestant, Front, Way};
-use crate::drive::{self, Extent, Operation, Order, Run};
-use crate::meter;
+use crate::driver::{self, Extent, Operation, Order, Run};
 use crate::progress;
+use crate::resource_usage;
 use crate::scale_report;
+use crate::target::{self, Contestant, Front, Way};
 
 /// Clients that fill the clusters.
 const FILLERS: usize = 256;
@@ -150,7 +150,7 @@ async fn measure(args: &ScaleArgs, secrets: usize) -> Result<Size> {
     }
     let mut gets = load.pairs(&mut contestants, Operation::Get, args.pairs).await?;
     contestants.retain(|contestant| contestant.front != Front::Http);
-    let arns = contestant::arns(&clusters.conclave, secrets).await?;
+    let arns = target::arns(&clusters.conclave, secrets).await?;
     let knowing = Contestant::grpc(&clusters, CLIENTS, CONNECTIONS)?.knowing(&arns);
     let lookups = load.lookups(knowing, args.pairs).await?;
     let mut puts = load.pairs(&mut contestants, Operation::Put, args.pairs).await?;
@@ -183,7 +183,7 @@ async fn measure(args: &ScaleArgs, secrets: usize) -> Result<Size> {
         (Some(etcd), Some((_, puts)), Some(fill)) => {
             let disk = node((0..NODES).map(|member| bytes_under(&etcd.data(member))).sum::<Result<u64>>()?);
             let (start, start_one) = etcd_restart(etcd, &load).await?;
-            let again = node(meter::resident(&etcd.pids())?);
+            let again = node(resource_usage::resident(&etcd.pids())?);
             let [empty, filled, end] = [empty, filled, end].map(|memory| node(memory.etcd.unwrap_or(0)));
             let resident = [empty, filled, end, again];
             Some(Figures {
@@ -215,7 +215,7 @@ impl Load {
     /// Each secret once.
     async fn once(&self, contestant: &mut Contestant, operation: Operation) -> Result<Run> {
         let order = Arc::new(Order::new(self.secrets));
-        let run = drive::drive(contestant, operation, &order, &self.value, Extent::Once).await?;
+        let run = driver::drive(contestant, operation, &order, &self.value, Extent::Once).await?;
         ensure!(run.errors == 0, "{}: {:?}", contestant.front.name(), run.first_error);
         shown(contestant.front, operation, &run)?;
         Ok(run)
@@ -238,7 +238,7 @@ impl Load {
                     _ => Order::drawn(self.secrets, pair).into(),
                 };
                 let time = if pair == 0 { WARM_UP } else { self.run };
-                let run = drive::drive(contestant, operation, &order, &self.value, Extent::During(time)).await?;
+                let run = driver::drive(contestant, operation, &order, &self.value, Extent::During(time)).await?;
                 ensure!(
                     operation != Operation::Put || order.turns() / self.secrets + 3 < limits::VERSIONS_PER_SECRET,
                     "the secrets have no room for more versions: take fewer or shorter runs"
@@ -259,7 +259,7 @@ impl Load {
             for (operation, runs) in &mut runs {
                 let order = Order::drawn(self.secrets, round).into();
                 let time = if round == 0 { WARM_UP } else { self.run };
-                let run = drive::drive(&mut contestant, *operation, &order, &self.value, Extent::During(time)).await?;
+                let run = driver::drive(&mut contestant, *operation, &order, &self.value, Extent::During(time)).await?;
                 if round > 0 {
                     shown(contestant.front, *operation, &run)?;
                     runs.push(run);
@@ -272,7 +272,7 @@ impl Load {
     /// Puts [`CHANGED`] secrets.
     async fn change(&self, contestant: &mut Contestant) -> Result<()> {
         let order = Arc::new(Order::new(self.secrets.min(CHANGED)));
-        drive::drive(contestant, Operation::Put, &order, &self.value, Extent::Once).await.map(drop)
+        driver::drive(contestant, Operation::Put, &order, &self.value, Extent::Once).await.map(drop)
     }
 }
 

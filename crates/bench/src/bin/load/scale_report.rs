@@ -5,12 +5,12 @@ use std::io::Write as _;
 use anyhow::Result;
 use serde_json::{Value, json};
 
-use crate::contestant::Front;
-use crate::drive::{Operation, Run};
+use crate::driver::{Operation, Run};
 use crate::etcd;
-use crate::meter;
 use crate::report::median;
+use crate::resource_usage;
 use crate::scale::{Figures, LOOKUPS, ScaleArgs, Size};
+use crate::target::Front;
 
 /// Gets with the most secrets by gets with the fewest, at least.
 const GETS_BAR: f64 = 0.7;
@@ -57,7 +57,7 @@ pub(crate) fn table(size: &Size) -> String {
         "\n{} secrets of {} B, 64 clients, three nodes each, {} CPUs for all of it\n{:<36} {:>10} {:>10} {:>7}\n",
         size.secrets,
         size.value_bytes,
-        meter::cpus(),
+        resource_usage::cpus(),
         "",
         "conclave",
         "etcd",
@@ -102,7 +102,7 @@ fn judged(what: &str, ratio: f64, met: bool, side: &str, bar: f64) -> String {
 pub(crate) fn json(args: &ScaleArgs, sizes: &[Size]) -> Value {
     let gets = gets_ratios(sizes).into_iter().map(|(name, ratio)| (name.to_owned(), json!(ratio)));
     json!({
-        "cpus": meter::cpus(),
+        "cpus": resource_usage::cpus(),
         "etcd": args.etcd().and_then(|program| etcd::version(program).ok()),
         "sizes": sizes.iter().map(size_json).collect::<Vec<_>>(),
         "lookups_to_fewest": lookup_costs(sizes).map(|(secrets, fewest, operation, [time, cpu])| json!({

@@ -7,8 +7,8 @@ use anyhow::{Context, Result};
 use clap::Parser;
 
 use crate::clusters::Clusters;
-use crate::contestant::Contestant;
-use crate::drive::{self, Extent, Operation, Order};
+use crate::driver::{self, Extent, Operation, Order};
+use crate::target::Contestant;
 use crate::{progress, report, scale_report};
 
 /// Time before the first pair.
@@ -47,7 +47,7 @@ pub(crate) async fn run(args: &SessionArgs) -> Result<()> {
     let order = || Arc::new(Order::new(secrets));
     // The first read of each secret writes its date.
     for operation in [Operation::Create, Operation::Get] {
-        drive::drive(&mut contestants[0], operation, &order(), &value, Extent::Once).await?;
+        driver::drive(&mut contestants[0], operation, &order(), &value, Extent::Once).await?;
     }
 
     let (mut ratios, mut cpu) = (Vec::new(), [Vec::new(), Vec::new()]);
@@ -58,7 +58,7 @@ pub(crate) async fn run(args: &SessionArgs) -> Result<()> {
         for turn in 0..2 {
             let which = (turn + pair as usize) % 2;
             let run =
-                drive::drive(&mut contestants[which], Operation::Get, &order(), &value, Extent::During(time)).await?;
+                driver::drive(&mut contestants[which], Operation::Get, &order(), &value, Extent::During(time)).await?;
             rates[which] = run.per_second;
             if pair > 0 {
                 cpu[which].push(run.server_cpu_us);

@@ -8,7 +8,7 @@
 //! It needs root, and ends by itself. Its network leads nowhere else. The logs of the nodes go to the directory that
 //! `CONCLAVE_KEEP_LOGS` names, if it does.
 
-mod lab;
+mod namespaces;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -24,7 +24,7 @@ use client::{Client, CreateSecret, SecretValue};
 use tokio::task::JoinSet;
 use tonic::transport::Channel;
 
-use lab::Lab;
+use namespaces::Lab;
 
 const NODES: u64 = 5;
 /// Clients of each node.

@@ -5,7 +5,7 @@
 //! slows both. Then all watch one secret. The time from the beginning of a put until each watcher knows is shown beside
 //! the time of such a put without watchers.
 
-mod behind;
+mod lagging;
 
 use std::io::Write;
 use std::sync::Arc;
@@ -76,7 +76,7 @@ async fn main() -> Result<()> {
 
 async fn run(args: &Args) -> Result<()> {
     if let Some(Other::Behind) = args.other {
-        return Box::pin(behind::run()).await;
+        return Box::pin(lagging::run()).await;
     }
     ensure!(args.clients <= args.watchers, "--clients is more than --watchers: each client needs a secret");
     // Each watcher needs a socket here.

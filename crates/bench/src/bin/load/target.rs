@@ -14,7 +14,7 @@ use tonic::transport::Channel;
 use uuid::Uuid;
 
 use crate::clusters::{Clusters, NODES};
-use crate::drive::{Operation, scatter};
+use crate::driver::{Operation, scatter};
 use crate::etcd::EtcdCluster;
 use crate::etcd_client::EtcdClient;
 

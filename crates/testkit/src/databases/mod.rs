@@ -4,9 +4,9 @@
 //! They run as `nobody` if the tests run as root, since most refuse root. They keep nothing: no test is about their
 //! disks.
 
-mod empty;
 mod pooler;
 mod replica_set;
+mod template;
 mod users;
 
 use std::fmt::Write as _;
@@ -206,7 +206,7 @@ impl Programs {
             }
             Software::MongoDb => return Ok(fs::create_dir(data)?),
         };
-        empty::make(install, dir).with_context(|| format!("{:?} cannot be set up", self.software))
+        template::make(install, dir).with_context(|| format!("{:?} cannot be set up", self.software))
     }
 
     fn serve(&self, dir: &Path, port: u16) -> Result<Child> {

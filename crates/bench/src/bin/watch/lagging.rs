@@ -10,7 +10,7 @@ use proto::secrets::v1::WatchSecretsRequest;
 use proto::secrets::v1::watch_secrets_response::Event;
 use serde_json::json;
 use testkit::Cluster;
-use testkit::calls::{Call, fill};
+use testkit::bulk_calls::{Call, fill};
 use testkit::process::resident;
 use tokio::time::sleep;
 use types::limits;

@@ -7,7 +7,7 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
 use tokio::task::JoinSet;
 
-use crate::signed::{Answer, SignedClient, SignedConnection};
+use crate::signed_client::{Answer, SignedClient, SignedConnection};
 
 /// Requests under way at once.
 const WRITERS: usize = 16;

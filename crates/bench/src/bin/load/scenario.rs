@@ -8,11 +8,11 @@ use types::limits;
 
 use crate::args::Plan;
 use crate::clusters::{Clusters, Memory};
-use crate::contestant::{Contestant, Front};
-use crate::drive::{self, Extent, Operation, Order, Run};
-use crate::meter;
+use crate::driver::{self, Extent, Operation, Order, Run};
 use crate::progress;
-use crate::syncs::SyncCount;
+use crate::resource_usage;
+use crate::sync_calls::SyncCount;
+use crate::target::{Contestant, Front};
 
 /// A pair counts only if the disk syncs faster than this before and after it.
 const SLOW_DISK: Duration = Duration::from_millis(1);
@@ -114,7 +114,7 @@ async fn http(clusters: &Clusters, clients: usize) -> Result<Contestant> {
 /// Makes every secret.
 async fn fill(mut contestant: Contestant, secrets: usize, value: &Arc<str>) -> Result<()> {
     let order = Arc::new(Order::new(secrets));
-    let run = drive::drive(&mut contestant, Operation::Create, &order, value, Extent::Once).await?;
+    let run = driver::drive(&mut contestant, Operation::Create, &order, value, Extent::Once).await?;
     ensure!(run.errors == 0, "{} could not be filled: {:?}", contestant.front.name(), run.first_error);
     shown(contestant.front, Operation::Create, &run)
 }
@@ -156,7 +156,7 @@ impl Bench<'_> {
     /// One run for each front, the last one first if that is asked for: what a run leaves to do, such as a checkpoint,
     /// must not fall on the same one in every pair.
     async fn pair(&mut self, operation: Operation, backwards: bool) -> Result<Pair> {
-        let before = meter::sync_p50()?;
+        let before = resource_usage::sync_p50()?;
         let count = self.contestants.len();
         let mut runs = Vec::new();
         for turn in 0..count {
@@ -168,7 +168,7 @@ impl Bench<'_> {
         if backwards {
             runs.reverse();
         }
-        Ok(Pair { sync_p50: before.max(meter::sync_p50()?), runs })
+        Ok(Pair { sync_p50: before.max(resource_usage::sync_p50()?), runs })
     }
 
     async fn run(&mut self, number: usize, operation: Operation, time: Duration) -> Result<Run> {
@@ -179,7 +179,7 @@ impl Bench<'_> {
             (Front::OtherGrpc | Front::OtherHttp, Operation::Put) => self.puts.other.clone(),
             _ => Order::new(self.plan.secrets).into(),
         };
-        let run = drive::drive(contestant, operation, &order, &self.value, Extent::During(time)).await?;
+        let run = driver::drive(contestant, operation, &order, &self.value, Extent::During(time)).await?;
         // The first version came with the secret, and a request more may be under way.
         ensure!(
             self.puts.conclave.turns() / self.plan.secrets + 2 < limits::VERSIONS_PER_SECRET,

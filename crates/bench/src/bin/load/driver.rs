@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result};
 use tokio::task::JoinSet;
 
-use crate::contestant::Contestant;
-use crate::meter::{self, Usage};
+use crate::resource_usage::{self, Usage};
+use crate::target::Contestant;
 
 /// Time for one request.
 const TIMEOUT: Duration = Duration::from_secs(15);
@@ -158,7 +158,7 @@ pub(crate) async fn drive(
     let elapsed = began.elapsed();
     let used = Usage::now(&contestant.pids)?.since(before);
     contestant.ways = ways;
-    let resident = meter::resident(&contestant.pids)?;
+    let resident = resource_usage::resident(&contestant.pids)?;
     summary(seen, elapsed, used, resident).with_context(|| format!("{} {}", contestant.front.name(), operation.name()))
 }
 
@@ -195,7 +195,7 @@ fn summary(seen: Vec<Seen>, elapsed: Duration, used: Usage, resident: u64) -> Re
         p99_ms: at(99),
         server_cpu_us: used.servers * 1e6 / count,
         client_cpu_us: used.generator * 1e6 / count,
-        others: used.others() / elapsed.as_secs_f64() / meter::cpus() as f64,
+        others: used.others() / elapsed.as_secs_f64() / resource_usage::cpus() as f64,
         written_bytes: used.written.map(|bytes| bytes as f64 / count),
         resident,
     })
