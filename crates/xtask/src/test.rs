@@ -13,46 +13,46 @@ use crate::step::{Step, both, exists, root, say, target};
 const CLUSTERS: &str = "tests/clusters";
 /// The tests that need Python: whole modules, and by name.
 const PYTHON_TESTS: &[&str] = &[
-    "alarms::",
-    "ansible::",
-    "audit::no_secret_",
-    "audit::unmodified_",
-    "audit_trail::every_value_",
-    "aws_clients::",
-    "console::",
-    "iam::boto3_",
-    "iam::the_aws_cli_",
-    "keys::boto3_",
-    "kms_clients::",
-    "kubernetes::",
-    "model::",
-    "pages::",
-    "released::",
-    "resource_policies::boto3_",
-    "rotators::python_",
-    "services::",
-    "sessions::",
-    "whole_api::boto3_",
-    "whole_api::the_aws_cli_",
-    "whole_api::awss_caching_library_",
+    "aws::cloudwatch::",
+    "clients::ansible::",
+    "audit::lookup::no_secret_",
+    "audit::lookup::unmodified_",
+    "audit::completeness::every_value_",
+    "clients::interop::",
+    "clients::console::",
+    "aws::iam::boto3_",
+    "aws::iam::the_aws_cli_",
+    "aws::kms::boto3_",
+    "clients::kms_tools::",
+    "clients::kubernetes::",
+    "aws::model::",
+    "docs::",
+    "operations::released_data::",
+    "aws::resource_policies::boto3_",
+    "rotation::rotators::python_",
+    "rotation::applications::",
+    "aws::sts::",
+    "aws::sdk_coverage::boto3_",
+    "aws::sdk_coverage::the_aws_cli_",
+    "aws::sdk_coverage::awss_caching_library_",
 ];
 /// The tests that need Node.js.
 const JAVASCRIPT_TESTS: &[&str] = &[
-    "alarms::clients_",
-    "audit::unmodified_",
-    "console::browser_",
-    "pages::programs_",
-    "services::",
-    "whole_api::javascript_",
+    "aws::cloudwatch::clients_",
+    "audit::lookup::unmodified_",
+    "clients::console::browser_",
+    "docs::programs_",
+    "rotation::applications::",
+    "aws::sdk_coverage::javascript_",
 ];
 /// The tests that need the AWS CLI 2.
-const AWS_CLI_TESTS: &[&str] = &["alarms::clients_", "audit::aws_cli_2_"];
+const AWS_CLI_TESTS: &[&str] = &["aws::cloudwatch::clients_", "audit::lookup::aws_cli_2_"];
 /// The tests that need Go.
-const GO_TESTS: &[&str] = &["pages::programs_", "services::"];
+const GO_TESTS: &[&str] = &["docs::programs_", "rotation::applications::"];
 /// Switches on the tests of the PKCS#11 provider, which need SoftHSM.
 const SOFTHSM: &str = "key-service/softhsm";
 /// The module of the tests of clusters that need SoftHSM.
-const SOFTHSM_TESTS: &[&str] = &["softhsm::"];
+const SOFTHSM_TESTS: &[&str] = &["encryption::pkcs11::"];
 /// Switch on the tests of rotators against real servers.
 const POSTGRES: &str = "rotators/real-postgres";
 const PGBOUNCER: &str = "rotators/real-pgbouncer";
@@ -64,41 +64,43 @@ const FEATURES: [&str; 7] = [CLUSTERS, SOFTHSM, POSTGRES, PGBOUNCER, MARIADB, MY
 /// The variable that chooses versions of databases: `newest`, or `all`.
 const DATABASES: &str = "CONCLAVE_TEST_DATABASES";
 /// The tests of clusters that rotate passwords there.
-const POSTGRES_TESTS: &[&str] = &["rotators::databases_", "rotators::postgres_", "services::"];
+const POSTGRES_TESTS: &[&str] =
+    &["rotation::rotators::databases_", "rotation::rotators::postgres_", "rotation::applications::"];
 /// The module of the crate `rotators`.
 const PGBOUNCER_TESTS: &[&str] = &["pooler::"];
-const MARIADB_TESTS: &[&str] = &["rotators::databases_"];
-const MONGODB_TESTS: &[&str] = &["kms_clients::mongodb_", "rotators::databases_"];
+const MARIADB_TESTS: &[&str] = &["rotation::rotators::databases_"];
+const MONGODB_TESTS: &[&str] = &["clients::kms_tools::mongodb_", "rotation::rotators::databases_"];
 /// The module of the crate `rotators`; no test of clusters has a MySQL.
 const MYSQL_TESTS: &[&str] = &["mysql::"];
 /// The tests that need an S3-compatible store.
-const STORE_TESTS: &[&str] = &["backup::stores_"];
+const STORE_TESTS: &[&str] = &["operations::backup::stores_"];
 /// The tests that need rsyslog.
-const RSYSLOG_TESTS: &[&str] = &["audit_sinks::rsyslog_"];
+const RSYSLOG_TESTS: &[&str] = &["audit::sinks::rsyslog_"];
 /// The module of the tests that need Prometheus.
-const PROMETHEUS_TESTS: &[&str] = &["monitoring::"];
+const PROMETHEUS_TESTS: &[&str] = &["operations::prometheus::"];
 /// The module of the tests that need Terraform.
-const TERRAFORM_TESTS: &[&str] = &["terraform::"];
+const TERRAFORM_TESTS: &[&str] = &["clients::terraform::"];
 /// The tests that need sops.
-const SOPS_TESTS: &[&str] = &["kms_clients::sops_"];
+const SOPS_TESTS: &[&str] = &["clients::kms_tools::sops_"];
 /// The module of the tests that need Kubernetes' API server.
-const KUBERNETES_TESTS: &[&str] = &["kubernetes::"];
+const KUBERNETES_TESTS: &[&str] = &["clients::kubernetes::"];
 /// The module of the tests of the package for Debian.
-const DEBIAN_TESTS: &[&str] = &["package::"];
+const DEBIAN_TESTS: &[&str] = &["operations::package::"];
 /// The tests that look at what servers ask of the kernel.
-const STRACE_TESTS: &[&str] = &["audit_trail::the_record_", "probes::hanging_disk_", "synced::"];
+const STRACE_TESTS: &[&str] =
+    &["audit::completeness::the_record_", "operations::health::hanging_disk_", "faults::fsync::"];
 /// The tests of the console in a browser.
-const BROWSER_TESTS: &[&str] = &["console::browser_"];
+const BROWSER_TESTS: &[&str] = &["clients::console::browser_"];
 /// The tests in which clocks are wrong.
-const FAKETIME_TESTS: &[&str] = &["certificates::a_cluster_that_was_off_"];
+const FAKETIME_TESTS: &[&str] = &["operations::certificates::a_cluster_that_was_off_"];
 /// The module of the tests of pages whose examples use jq.
-const JQ_TESTS: &[&str] = &["kubernetes::", "pages::"];
+const JQ_TESTS: &[&str] = &["clients::kubernetes::", "docs::"];
 /// The tests that need the program of the release before.
-const PREVIOUS_TESTS: &[&str] = &["upgrade::the_previous_release_"];
+const PREVIOUS_TESTS: &[&str] = &["operations::upgrade::the_previous_release_"];
 /// Variable with the path of that program.
 const PREVIOUS: &str = "CONCLAVE_PREVIOUS";
 /// The tests that mount small disks.
-const MOUNT_TESTS: &[&str] = &["audit_trail::a_node_without_space_", "disk_full::"];
+const MOUNT_TESTS: &[&str] = &["audit::completeness::a_node_without_space_", "faults::disk_full::"];
 
 #[derive(Debug, Default, Args)]
 pub(crate) struct TestArgs {

@@ -1,4 +1,4 @@
-# What `tests/it/terraform.rs` applies, changes and destroys: a service that reads its secret under a key of its own, and
+# What `tests/it/clients/terraform.rs` applies, changes and destroys: a service that reads its secret under a key of its own, and
 # the people who may. The endpoint and the authority are those of a test's cluster.
 
 terraform {

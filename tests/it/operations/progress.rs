@@ -3,9 +3,9 @@
 use tempfile::TempDir;
 use testkit::Cluster;
 
-use super::terminal::Terminal;
-use crate::restore::backup;
-use crate::restore::node::Restored;
+use crate::operations::restore::backup;
+use crate::support::restored_node::Restored;
+use crate::support::terminal::Terminal;
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]

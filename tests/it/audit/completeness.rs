@@ -1,0 +1,370 @@
+//! The audit trail: no value is given without a record, whatever becomes of the node.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::Path;
+use std::sync::{Arc, Mutex};
+use std::time::SystemTime;
+
+use anyhow::{Context, Result, bail};
+use proto::audit::v1::audit_client::AuditClient;
+use proto::audit::v1::{LookupAttribute, SearchEventsRequest};
+use serde_json::{Value, json};
+use testkit::{Cluster, Node, PATIENCE, SignedClient, SmallDisk, Strace, requests, until, until_async};
+use tokio::task::JoinSet;
+use tonic::Code;
+use uuid::Uuid;
+
+use crate::faults::disk_full::lead;
+use crate::faults::fsync::{SLOW_SYNC, answers, must_be_synced_before};
+use crate::support::bulk::SHORT_LOG;
+
+const SECRET: &str = "recorded";
+const READERS: usize = 8;
+/// Crashes of the node that is read from; `CONCLAVE_TEST_RECORDED_CRASHES` makes them more.
+const CRASHES: usize = 5;
+/// Values that it gives before each.
+const READS: usize = 150;
+/// Values that one client reads, one after the other.
+const WATCHED_READS: usize = 100;
+const SMALL_DISK_BYTES: u64 = 24 << 20;
+
+/// Requests of all kinds; `CONCLAVE_TEST_RECORDED_REQUESTS` makes them more.
+const REQUESTS: usize = 400;
+const SENDERS: usize = 4;
+
+/// Ids of the requests that were answered with a value.
+type Answered = Arc<Mutex<BTreeSet<String>>>;
+
+/// Reads from a node until it does not answer.
+async fn read_until_it_ends(cluster: &Cluster, node: u64, answered: &Answered) -> Result<JoinSet<()>> {
+    let mut readers = JoinSet::new();
+    for _ in 0..READERS {
+        let (mut client, answered) = (cluster.secrets(node)?, answered.clone());
+        readers.spawn(async move {
+            while let Ok(response) = client.get_secret_value(requests::secret_value(SECRET, None)).await {
+                let id = response.metadata().get("conclave-request-id").unwrap().to_str().unwrap().to_owned();
+                answered.lock().unwrap().insert(id);
+            }
+        });
+    }
+    Ok(readers)
+}
+
+/// The number in a variable, or another one.
+fn number(variable: &str, otherwise: usize) -> usize {
+    std::env::var(variable).map_or(otherwise, |number| number.parse().unwrap())
+}
+
+/// Gives each event with an attribute that a node finds in the trail.
+async fn each_event(
+    cluster: &Cluster,
+    node: u64,
+    (key, value): (&str, &str),
+    mut take: impl FnMut(&Value),
+) -> Result<()> {
+    let mut client = AuditClient::new(cluster.channel(node)?).max_decoding_message_size(64 << 20);
+    let attribute = LookupAttribute { attribute_key: key.to_owned(), attribute_value: value.to_owned() };
+    let mut next_token = None;
+    loop {
+        let lookup_attributes = vec![attribute.clone()];
+        let request =
+            SearchEventsRequest { lookup_attributes, max_results: Some(1_000), next_token, ..Default::default() };
+        let page = client.search_events(request).await?.into_inner();
+        for event in page.events {
+            take(&serde_json::from_str(&event.cloud_trail_event)?);
+        }
+        next_token = page.next_token;
+        if next_token.is_none() {
+            return Ok(());
+        }
+    }
+}
+
+/// Ids of the requests whose reads of a value a node finds in the trail.
+async fn recorded(cluster: &Cluster, node: u64) -> Result<BTreeSet<String>> {
+    let mut ids = BTreeSet::new();
+    let take = |event: &Value| ids.extend(event["requestID"].as_str().map(str::to_owned));
+    each_event(cluster, node, ("EventName", "GetSecretValue"), take).await?;
+    Ok(ids)
+}
+
+/// Requests by the names of their events and the codes of their errors. A success has an empty one.
+type Counts = BTreeMap<(String, String), u64>;
+
+/// Clients of one node, by what becomes of their requests.
+#[derive(Clone)]
+struct Senders {
+    root: SignedClient,
+    /// A user who may do nothing.
+    powerless: SignedClient,
+    /// A client that knows the key of a user and not its secret.
+    guessing: SignedClient,
+}
+
+impl Senders {
+    async fn of(root: SignedClient) -> Result<Self> {
+        let mut users = Vec::new();
+        for name in ["anna", "bert"] {
+            root.iam("CreateUser", &[("UserName", name)]).await?;
+            let key = root.iam("CreateAccessKey", &[("UserName", name)]).await?;
+            users.push(root.with_key(key.element("AccessKeyId")?, key.element("SecretAccessKey")?));
+        }
+        let [powerless, other] = &users[..] else { bail!("two users") };
+        Ok(Self { powerless: powerless.clone(), guessing: other.with_secret("wrong"), root })
+    }
+
+    /// Sends requests of all kinds, one after the other.
+    async fn send(self, numbers: impl Iterator<Item = usize>) -> Result<Counts> {
+        let secret = json!({"SecretId": SECRET}).to_string();
+        let kinds = [
+            (&self.root, "GetSecretValue", "GetSecretValue", &*secret),
+            (&self.powerless, "DescribeSecret", "DescribeSecret", &*secret),
+            (&self.guessing, "GetSecretValue", "GetSecretValue", &*secret),
+            (&self.root, "PutSecretValue", "PutSecretValue", "{"),
+            (&self.root, "MakeCoffee", "UnknownOperation", "{}"),
+        ];
+        let (mut connection, mut counts) = (self.root.connect().await?, Counts::new());
+        for number in numbers {
+            let (client, operation, event, body) = kinds[number % kinds.len()];
+            if !connection.is_open() {
+                connection = self.root.connect().await?;
+            }
+            let request = client.sign(client.request(operation, body), SystemTime::now())?;
+            let code = connection.send(request).await?.error_code();
+            // CloudTrail has a shorter name for it.
+            let code = if code == "AccessDeniedException" { "AccessDenied".to_owned() } else { code };
+            *counts.entry((event.to_owned(), code)).or_default() += 1;
+        }
+        Ok(counts)
+    }
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_request_is_counted_however_it_ends() {
+    let requests = number("CONCLAVE_TEST_RECORDED_REQUESTS", REQUESTS);
+    let cluster = Cluster::start(1).unwrap();
+    let node = cluster.ids().unwrap()[0];
+    let root = cluster.signed(node).unwrap();
+    root.call("CreateSecret", &json!({"Name": SECRET, "SecretString": "value"})).await.unwrap();
+    let senders = Senders::of(root).await.unwrap();
+    let sending: JoinSet<_> =
+        (0..SENDERS).map(|first| senders.clone().send((first..requests).step_by(SENDERS))).collect();
+    let mut sent = Counts::new();
+    for (kind, count) in sending.join_all().await.into_iter().flat_map(Result::unwrap) {
+        *sent.entry(kind).or_default() += count;
+    }
+    assert!(sent.len() >= 5 && sent.values().sum::<u64>() == requests as u64, "{sent:?}");
+
+    let names: BTreeSet<String> = sent.keys().map(|(name, _)| name.clone()).collect();
+    let mut found = Counts::new();
+    let equal = until_async("the records of all requests", PATIENCE, async || {
+        found.clear();
+        for name in &names {
+            let take = |event: &Value| {
+                let code = event["errorCode"].as_str().unwrap_or_default().to_owned();
+                let count = event["additionalEventData"]["count"].as_u64().unwrap_or(1);
+                *found.entry((name.clone(), code)).or_default() += count;
+            };
+            each_event(&cluster, node, ("EventName", name), take).await?;
+        }
+        Ok((found == sent).then_some(()))
+    })
+    .await;
+    assert!(equal.is_ok(), "{equal:?}: {sent:?} were sent, and {found:?} are recorded");
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_value_that_was_given_is_recorded_though_its_node_is_killed() {
+    let cluster = Cluster::start(3).unwrap();
+    let leader = cluster.leader(None).await.unwrap();
+    let [victim, other] = cluster.ids().unwrap().into_iter().filter(|id| *id != leader).collect::<Vec<_>>()[..] else {
+        panic!("three nodes")
+    };
+    let create = requests::create_secret(SECRET, &Uuid::new_v4().to_string(), "value");
+    cluster.secrets(leader).unwrap().create_secret(create).await.unwrap();
+    let answered = Answered::default();
+    for _ in 0..number("CONCLAVE_TEST_RECORDED_CRASHES", CRASHES) {
+        kill_while_it_gives_values(&cluster, victim, &answered).await.unwrap();
+    }
+
+    // Another node knows of all of it, also when that one is gone.
+    let answered = answered.lock().unwrap().clone();
+    until_async("the records to be copied", PATIENCE, async || {
+        Ok(answered.is_subset(&recorded(&cluster, other).await?).then_some(()))
+    })
+    .await
+    .unwrap();
+    let verified = cluster.conclave(["audit", "verify", "--output", "json"]).run().unwrap().json().unwrap();
+    assert_eq!(verified["nodes"].as_array().unwrap().len(), 3, "{verified}");
+    println!("{} reads are recorded", answered.len());
+
+    cluster.kill_9(&[victim]).unwrap();
+    assert!(answered.is_subset(&recorded(&cluster, other).await.unwrap()));
+    is_proved_without_the_cluster(&cluster, &cluster.node(victim).unwrap(), &cluster.node(other).unwrap()).unwrap();
+    cluster.restart(victim).unwrap();
+    cluster.settled().await.unwrap();
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_second_machine_records_the_reads_that_a_killed_leader_or_follower_has_not_written() {
+    let cluster = Cluster::start_with(3, &[("CONCLAVE_AUDIT_DURABLE", "two-machines")]).unwrap();
+    let leader = cluster.leader(None).await.unwrap();
+    let victim = cluster.ids().unwrap().into_iter().find(|id| *id != leader).unwrap();
+    let create = requests::create_secret(SECRET, &Uuid::new_v4().to_string(), "value");
+    cluster.secrets(leader).unwrap().create_secret(create).await.unwrap();
+    let answered = Answered::default();
+    for crash in 1..=number("CONCLAVE_TEST_RECORDED_CRASHES", CRASHES) {
+        if crash % 2 == 0 {
+            lead(&cluster, victim).await.unwrap();
+        }
+        kill_while_it_gives_values(&cluster, victim, &answered).await.unwrap();
+    }
+
+    let answered = answered.lock().unwrap().clone();
+    let witnessed = until_async("the records of the witnesses", PATIENCE, async || {
+        let (mut own, mut witnessed) = (BTreeSet::new(), BTreeSet::new());
+        let take = |event: &Value| {
+            let is_own = event["additionalEventData"]["node"] == victim;
+            assert!(is_own || event["errorCode"] == "OutcomeUnknown", "{event}");
+            assert!(event["resources"][0]["ARN"].as_str().unwrap().contains(SECRET), "{event}");
+            if is_own { &mut own } else { &mut witnessed }.insert(event["requestID"].as_str().unwrap().to_owned());
+        };
+        each_event(&cluster, leader, ("EventName", "GetSecretValue"), take).await?;
+        let unwritten = &answered - &own;
+        Ok(unwritten.is_subset(&witnessed).then_some(unwritten.len()))
+    })
+    .await
+    .unwrap();
+    assert!(witnessed > 0, "every read has waited for the disk");
+    println!("{} reads are recorded, {witnessed} of them only by a witness", answered.len());
+}
+
+/// Kills a node while clients read from it, and starts it again.
+async fn kill_while_it_gives_values(cluster: &Cluster, victim: u64, answered: &Answered) -> Result<()> {
+    let count = || answered.lock().unwrap().len();
+    let before = count();
+    let mut readers = read_until_it_ends(cluster, victim, answered).await?;
+    until("values to be given", PATIENCE, || Ok((count() >= before + READS).then_some(())))?;
+    cluster.kill_9(&[victim])?;
+    while let Some(ended) = readers.join_next().await {
+        ended?;
+    }
+    cluster.restart(victim)?;
+    cluster.settled().await.map(drop)
+}
+
+/// Verifies a copy of a node's trail by the program, with the keyring of another one, and by the example of the manual,
+/// and finds a change in it.
+fn is_proved_without_the_cluster(cluster: &Cluster, node: &Node, other: &Node) -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    let path = |name: &str| dir.path().join(name).display().to_string();
+    let anchors = cluster.conclave(["audit", "anchors"]).run()?.success()?;
+    fs::write(path("anchors"), &anchors)?;
+    let config = other.data_dir.with_file_name("conclave.toml");
+    let verify = |copy: &str, extract: &str| {
+        let (copy, anchors, extract) = (path(copy), path("anchors"), path(extract));
+        let arguments =
+            ["audit", "verify", "--offline", &copy, "--anchors", &anchors, "--extract", &extract, "--config"];
+        cluster
+            .conclave(arguments.map(str::to_owned).into_iter().chain([config.display().to_string()]))
+            .run()?
+            .success()
+    };
+    copy_files(&node.data_dir.join("audit"), &dir.path().join("copy"))?;
+    let proved = verify("copy", "runs")?;
+    assert!(proved.starts_with(&format!("node {}: records ", node.id)), "{proved}");
+
+    let manual = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/audit-format.md"))?;
+    let (_, program) = manual.split_once("```python\n").context("the manual has no example")?;
+    let program = program.split("```").next().unwrap_or_default();
+    assert!(program.lines().count() <= 30, "the manual promises a short program");
+    let seen = cluster.python(&["-c", program, &path("runs"), &path("anchors")])?.run()?.success()?;
+    assert!(seen.contains("are the last good records"), "{seen}");
+    let mut runs = fs::read(path("runs"))?;
+    let last = runs.len() - 1;
+    runs[last / 2] ^= 1;
+    fs::write(path("changed"), runs)?;
+    let changed = cluster.python(&["-c", program, &path("changed"), &path("anchors")])?.run()?;
+    assert!(changed.success().is_err());
+    Ok(())
+}
+
+fn copy_files(from: &Path, to: &Path) -> Result<()> {
+    fs::create_dir_all(to)?;
+    for entry in fs::read_dir(from)? {
+        let entry = entry?;
+        let target = to.join(entry.file_name());
+        if entry.file_type()?.is_dir() {
+            copy_files(&entry.path(), &target)?
+        } else {
+            _ = fs::copy(entry.path(), target)?
+        }
+    }
+    Ok(())
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_without_space_for_its_records_gives_no_value_and_says_why() {
+    let cluster = Cluster::start_with(3, &SHORT_LOG).unwrap();
+    let leader = cluster.leader(None).await.unwrap();
+    let victim = cluster.ids().unwrap().into_iter().find(|id| *id != leader).unwrap();
+    let create = requests::create_secret(SECRET, &Uuid::new_v4().to_string(), "value");
+    cluster.secrets(leader).unwrap().create_secret(create).await.unwrap();
+    cluster.kill_9(&[victim]).unwrap();
+    let disk = SmallDisk::under(&cluster.node(victim).unwrap().data_dir.join("audit"), SMALL_DISK_BYTES).unwrap();
+    cluster.restart(victim).unwrap();
+    cluster.settled().await.unwrap();
+    lead(&cluster, victim).await.unwrap();
+    disk.fill(0).unwrap();
+
+    let answered = Answered::default();
+    let mut readers = read_until_it_ends(&cluster, victim, &answered).await.unwrap();
+    while let Some(ended) = readers.join_next().await {
+        ended.unwrap();
+    }
+    let mut client = cluster.secrets(victim).unwrap();
+    let refused = client.get_secret_value(requests::secret_value(SECRET, None)).await.unwrap_err();
+    assert_eq!(refused.code(), Code::Unavailable);
+    assert!(refused.message().contains("the disk of its audit trail is full"), "{refused}");
+    cluster.secrets(leader).unwrap().get_secret_value(requests::secret_value(SECRET, None)).await.unwrap();
+    // The victim led, and another node takes over.
+    cluster.leader(Some(victim)).await.unwrap();
+
+    disk.free().unwrap();
+    until_async("the node to serve again", PATIENCE, async || {
+        Ok(client.get_secret_value(requests::secret_value(SECRET, None)).await.is_ok().then_some(()))
+    })
+    .await
+    .unwrap();
+    until_async("the records to be copied", PATIENCE, async || {
+        let copied = recorded(&cluster, leader).await?;
+        Ok(answered.lock().unwrap().is_subset(&copied).then_some(()))
+    })
+    .await
+    .unwrap();
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_record_of_a_read_is_synced_before_the_value_is_given() {
+    // No other node's records are written here.
+    let cluster = Cluster::start(1).unwrap();
+    let node = cluster.nodes().unwrap().remove(0);
+    let mut client = cluster.secrets(node.id).unwrap();
+    client.create_secret(requests::create_secret(SECRET, &Uuid::new_v4().to_string(), "value")).await.unwrap();
+
+    let strace = cluster.provision().strace().unwrap();
+    let calls = ["pwrite64", "fdatasync", "write", "writev", "sendto", "sendmsg"];
+    let watched = Strace::attach(strace, node.pid, &calls, &["-e", SLOW_SYNC]).unwrap();
+    for _ in 0..=WATCHED_READS {
+        client.get_secret_value(requests::secret_value(SECRET, None)).await.unwrap();
+    }
+    let calls = watched.finish().unwrap();
+    let answers = answers(&calls, &node, WATCHED_READS);
+    must_be_synced_before(&answers, &calls, &node.data_dir.join("audit").join("log"));
+}

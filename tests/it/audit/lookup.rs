@@ -1,0 +1,148 @@
+//! The audit trail, as security officers and their tools see it.
+
+use std::collections::BTreeSet;
+use std::io::{BufRead, BufReader};
+use std::process::Stdio;
+
+use serde_json::{Value, json};
+use testkit::provision::source_root;
+use testkit::{AwsCli, Cluster, Program};
+use uuid::Uuid;
+
+use crate::clients::interop::script;
+
+const READS: &str = "AttributeKey=EventName,AttributeValue=GetSecretValue";
+
+fn done(program: Program) -> Value {
+    program.run().unwrap().json().unwrap()
+}
+
+fn aws(cli: &AwsCli, arguments: &[&str]) -> Value {
+    cli.run(arguments, &[]).unwrap().json().unwrap()
+}
+
+/// Ids of the events that the AWS CLI finds, the newest first.
+fn looked_up(cli: &AwsCli, attribute: &str) -> (Vec<String>, Vec<Value>) {
+    let found = aws(cli, &["cloudtrail", "lookup-events", "--lookup-attributes", attribute]);
+    let events = found["Events"].as_array().unwrap().clone();
+    let ids = events.iter().map(|event| event["EventId"].as_str().unwrap().to_owned()).collect();
+    let records = events.iter().map(|event| serde_json::from_str(event["CloudTrailEvent"].as_str().unwrap()).unwrap());
+    (ids, records.collect())
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn unmodified_clients_find_who_has_read_a_secret() {
+    let cluster = Cluster::start(1).unwrap();
+    cluster.conclave(["secret", "create", "prod/db"]).stdin("hunter2").run().unwrap().success().unwrap();
+    let get = ["secretsmanager", "get-secret-value", "--secret-id", "prod/db"];
+    let cli = AwsCli::start(&cluster).unwrap();
+    let read = (0..3).map(|_| aws(&cli, &get)["VersionId"].clone()).collect::<Vec<_>>();
+
+    let (ids, records) = looked_up(&cli, READS);
+    assert_eq!(ids.iter().collect::<BTreeSet<_>>().len(), 3, "{ids:?}");
+    for record in &records {
+        assert_eq!(record["userIdentity"]["type"], "Root");
+        assert_eq!(record["requestParameters"], json!({"secretId": "prod/db"}));
+        assert_eq!((&record["readOnly"], &record["responseElements"]), (&json!(true), &Value::Null));
+        assert_eq!(record["additionalEventData"]["versionId"], read[0]);
+        assert!(record["tlsDetails"]["cipherSuite"].as_str().unwrap().starts_with("TLS_"), "{record}");
+        let host = record["tlsDetails"]["clientProvidedHostHeader"].as_str().unwrap();
+        assert!(cluster.variable("AWS_ENDPOINT_URL").unwrap().ends_with(host), "{record}");
+    }
+    assert_eq!(looked_up(&cli, "AttributeKey=ResourceName,AttributeValue=prod/db").0.len(), 4);
+
+    let python = done(cluster.python(&[&script("lookup_events.py")]).unwrap());
+    assert_eq!(python["ids"], json!(ids));
+    let refused = ["InvalidLookupAttributes", "InvalidMaxResults", "InvalidTimeRange", "InvalidNextToken"];
+    assert_eq!(python["refused"], json!(refused.map(|name| format!("{name}Exception"))));
+    let lookup = source_root().join("tests/clients/javascript/lookup_events.cjs").display().to_string();
+    assert_eq!(done(cluster.javascript(&[&lookup]).unwrap())["ids"], json!(ids));
+    let rust = cluster.provision().beside_binary("examples/lookup_events").unwrap();
+    assert_eq!(done(cluster.program(rust))["ids"], json!(ids));
+
+    // Tools that check an account find the trail, and nobody switches it off.
+    let trails = aws(&cli, &["cloudtrail", "describe-trails"]);
+    assert_eq!(trails["trailList"][0]["Name"], "conclave");
+    let stop = cli.run(&["cloudtrail", "stop-logging", "--name", "conclave"], &[]).unwrap();
+    assert!(stop.stderr.contains("UnsupportedOperationException"), "{}", stop.stderr);
+
+    let readers = done(cluster.conclave(["secret", "access", "prod/db", "--output", "json"]));
+    assert_eq!((&readers["readers"][0]["reads"], &readers["readers"][0]["is_current"]), (&json!(3), &json!(true)));
+    let found = done(cluster.conclave(["audit", "lookup", "--event", "StopLogging", "--output", "json"]));
+    assert_eq!(found["events"][0]["errorCode"], "UnsupportedOperationException");
+    assert_eq!(done(cluster.conclave(["secret", "unused", "--output", "json"])), json!({"secrets": []}));
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn aws_cli_2_finds_who_has_read_a_secret() {
+    let cluster = Cluster::start(1).unwrap();
+    cluster.conclave(["secret", "create", "prod/db"]).stdin("hunter2").run().unwrap().success().unwrap();
+    let aws = |arguments: &[&str]| done(cluster.program(cluster.provision().aws_cli().unwrap()).args(arguments));
+    for _ in 0..3 {
+        assert_eq!(aws(&["secretsmanager", "get-secret-value", "--secret-id", "prod/db"])["SecretString"], "hunter2");
+    }
+    // The AWS CLI asks for further pages by itself.
+    let found = aws(&["cloudtrail", "lookup-events", "--lookup-attributes", READS, "--page-size", "2"]);
+    let records = done(cluster.conclave(["audit", "lookup", "--event", "GetSecretValue", "--output", "json"]));
+    let ids = |events: &Value, member: &str| -> Vec<Value> {
+        events.as_array().unwrap().iter().map(|event| event[member].clone()).collect()
+    };
+    assert_eq!(ids(&found["Events"], "EventId").len(), 3, "{found}");
+    assert_eq!(ids(&found["Events"], "EventId"), ids(&records["events"], "eventID"));
+    assert!(records["events"][0]["userAgent"].as_str().unwrap().contains("aws-cli/2."), "{records}");
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn events_are_followed_as_they_happen_each_once() {
+    let cluster = Cluster::start(1).unwrap();
+    let create = |name: &str| cluster.conclave(["secret", "create", name]).stdin("v").run().unwrap().success().unwrap();
+    create("first");
+    let follow = ["audit", "tail", "--event", "CreateSecret", "--since", "1h", "--output", "json"];
+    let mut tail = cluster.conclave(follow).command().stdout(Stdio::piped()).spawn().unwrap();
+    let mut lines = BufReader::new(tail.stdout.take().unwrap()).lines();
+    let mut next = || -> Value { serde_json::from_str(&lines.next().unwrap().unwrap()).unwrap() };
+    assert_eq!(next()["requestParameters"]["name"], "first");
+    for name in ["second", "third"] {
+        create(name);
+        assert_eq!(next()["requestParameters"]["name"], name);
+    }
+    tail.kill().unwrap();
+    tail.wait().unwrap();
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn no_secret_of_any_service_stands_in_an_event() {
+    let cluster = Cluster::start(1).unwrap();
+    let value = format!("canary-{}", Uuid::new_v4().simple());
+    let mut secrets = vec![value.clone()];
+    cluster.conclave(["secret", "create", "db"]).stdin(&*value).run().unwrap().success().unwrap();
+    let cli = AwsCli::start(&cluster).unwrap();
+    for command in [
+        &["secretsmanager", "put-secret-value", "--secret-id", "db", "--secret-string", &value][..],
+        &["secretsmanager", "batch-get-secret-value", "--secret-id-list", "db"],
+        &["iam", "create-user", "--user-name", "anna"],
+    ] {
+        cli.run(command, &[]).unwrap().success().unwrap();
+    }
+    // Answers with secrets that were made by the cluster.
+    for (command, member) in [
+        (&["secretsmanager", "get-random-password"][..], "/RandomPassword"),
+        (&["iam", "create-access-key", "--user-name", "anna"], "/AccessKey/SecretAccessKey"),
+        (&["sts", "get-session-token"], "/Credentials/SessionToken"),
+        (&["kms", "generate-random", "--number-of-bytes", "32"], "/Plaintext"),
+    ] {
+        let answer = aws(&cli, command);
+        secrets
+            .push(answer.pointer(member).unwrap_or_else(|| panic!("{command:?}: {answer}")).as_str().unwrap().into());
+    }
+    let events = done(cluster.conclave(["audit", "lookup", "--max-items", "1000", "--output", "json"]));
+    let (events, written) = (events["events"].as_array().unwrap().len(), events.to_string());
+    assert!(events >= 8, "{written}");
+    for secret in secrets {
+        assert!(!written.contains(&secret), "a secret stands in the trail");
+    }
+}

@@ -1,0 +1,8 @@
+//! The audit trail: what it records, how it is searched and exported, and what survives a failure.
+
+mod attribution;
+mod completeness;
+mod lookup;
+mod restore;
+mod retention;
+mod sinks;

@@ -1,0 +1,265 @@
+//! Alarms tell real receivers: a webhook and a mail server of the test's own, on this machine.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::time::Duration;
+
+use proto::monitoring::v1::SetAlarmStateRequest;
+use proto::monitoring::v1::monitoring_client::MonitoringClient;
+use serde_json::{Value, json};
+use tempfile::TempDir;
+use testkit::provision::{Provision, source_root};
+use testkit::{Canary, Cluster, PATIENCE, Program, until, until_async};
+
+use crate::faults::stale_data_dir::Running;
+
+/// A part of names, of a webhook's URL and of messages.
+const CANARY: &str = "canary-of-alarms";
+/// Kills of the leader. `CONCLAVE_TEST_ALARM_KILLS` says otherwise.
+const KILLS: u64 = 3;
+/// Time for a request to become a point, and for its period to end.
+const EVALUATION: Duration = Duration::from_secs(180);
+const TOPIC: &str = "arn:aws:sns:us-east-1:123456789012:security";
+
+fn script(name: &str) -> String {
+    source_root().join("tests/clients").join(name).display().to_string()
+}
+
+struct Receivers {
+    folder: TempDir,
+    ports: Value,
+    _running: Running,
+}
+
+impl Receivers {
+    fn start() -> Self {
+        let folder = tempfile::tempdir().unwrap();
+        let python = Program::new(Provision::from_environment().unwrap().python().unwrap(), folder.path());
+        let running =
+            Running::start(&python.args([script("python/receivers.py")]).args([folder.path()]), folder.path());
+        let ports =
+            until("the receivers listen", PATIENCE, || Ok(fs::read(folder.path().join("ports.json")).ok())).unwrap();
+        Self { ports: serde_json::from_slice(&ports).unwrap(), folder, _running: running }
+    }
+
+    /// A cluster that may send to them.
+    fn cluster(&self, nodes: usize) -> Cluster {
+        let (ca, key) = (self.folder.path().join("ca.pem").display().to_string(), self.folder.path().join("key"));
+        fs::write(&key, "0123456789abcdef\n").unwrap();
+        fs::set_permissions(&key, fs::Permissions::from_mode(0o600)).unwrap();
+        let (port, sender) = (&self.ports["smtp"], "from = 'conclave@example.com', allow_domains = ['example.com']");
+        let settings = [
+            ("CONCLAVE_NOTIFY_ALLOW_HOSTS", "['localhost']"),
+            ("CONCLAVE_NOTIFY_ALLOW_LOOPBACK", "true"),
+            ("CONCLAVE_NOTIFY_CA", &ca),
+            ("CONCLAVE_NOTIFY_SIGNING_KEY_FILE", key.to_str().unwrap()),
+            ("CONCLAVE_NOTIFY_SMTP", &format!("{{ address = 'localhost:{port}', ca = '{ca}', {sender} }}")),
+        ];
+        Cluster::start_with(nodes, &settings).unwrap()
+    }
+
+    fn webhook(&self) -> String {
+        format!("https://localhost:{}", self.ports["https"])
+    }
+
+    fn received(&self, kind: &str) -> Vec<Value> {
+        let lines = fs::read_to_string(self.folder.path().join("received")).unwrap_or_default();
+        lines
+            .lines()
+            .filter_map(|line| serde_json::from_str::<Value>(line).ok())
+            .filter(|one| one["kind"] == kind)
+            .collect()
+    }
+
+    fn wait_for(&self, kind: &str, count: usize, patience: Duration) -> Vec<Value> {
+        until(kind, patience, || Ok(Some(self.received(kind)).filter(|all| all.len() >= count))).unwrap()
+    }
+}
+
+fn parsed(text: &Value) -> Value {
+    serde_json::from_str(text.as_str().unwrap()).unwrap()
+}
+
+/// Runs commands as a user does, with the AWS CLI on the path.
+fn shell(cluster: &Cluster, commands: &str) -> testkit::Finished {
+    let programs = cluster.provision().python().unwrap().with_file_name("");
+    let path = format!("{}:{}", programs.display(), std::env::var("PATH").unwrap());
+    cluster.program("/bin/bash").envs([("PATH", path)]).args(["-ec", commands]).run().unwrap()
+}
+
+/// The commands below a heading of the page on alarms.
+fn commands_of(heading: &str) -> String {
+    let page = fs::read_to_string(source_root().join("deploy/watch.md")).unwrap();
+    let (_, section) = page.split_once(&format!("\n## {heading}\n")).unwrap();
+    section.split_once("```sh\n").unwrap().1.split_once("```").unwrap().0.to_owned()
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn clients_of_aws_drive_metrics_alarms_topics_and_logs() {
+    let receivers = Receivers::start();
+    let mut cluster = receivers.cluster(1);
+    let story = cluster.python(&[&script("python/alarms.py"), &receivers.webhook(), CANARY]).unwrap();
+    let names = story.run().unwrap().json().unwrap();
+    assert_eq!(names.as_array().unwrap().len(), 3);
+    let javascript = cluster.javascript(&[&script("javascript/describe_alarms.cjs")]).unwrap();
+    assert_eq!(javascript.run().unwrap().json().unwrap(), names);
+    let rust = cluster.program(cluster.provision().beside_binary("examples/describe_alarms").unwrap());
+    assert_eq!(rust.run().unwrap().json().unwrap(), names);
+    let cli_2 = cluster.program(cluster.provision().aws_cli().unwrap());
+    let cli_2 =
+        cli_2.args(["cloudwatch", "describe-alarms", "--page-size", "2", "--query", "MetricAlarms[].AlarmName"]);
+    assert_eq!(cli_2.run().unwrap().json().unwrap(), names);
+    assert_eq!(
+        shell(&cluster, "aws cloudwatch describe-alarms --query 'MetricAlarms[].AlarmName'").json().unwrap(),
+        names
+    );
+
+    // Messages keep their order, so all that an alarm with disabled actions might have sent comes before this one.
+    shell(&cluster, &format!("aws sns publish --topic-arn {} --message last", TOPIC.replace("security", CANARY)))
+        .success()
+        .unwrap();
+    let (all, picky): (Vec<_>, Vec<_>) =
+        receivers.wait_for("post", 7, PATIENCE).into_iter().partition(|post| post["path"] != "/picky");
+    assert_eq!(picky.iter().map(|post| &post["body"]).collect::<Vec<_>>(), [&json!(format!("{CANARY} 9"))]);
+    let messages: Vec<Value> = all.iter().map(|post| parsed(&post["body"])["Message"].clone()).collect();
+    assert_eq!((messages.len(), &messages[5]), (6, &json!("last")));
+    assert!(messages[2..5].iter().all(|message| parsed(message)["NewStateReason"] == "told"), "{messages:?}");
+    let (headers, body) = (&all[0]["headers"], all[0]["body"].as_str().unwrap());
+    assert_eq!(headers["x-amz-sns-message-id"], parsed(&all[0]["body"])["MessageId"]);
+    let hmac =
+        "import hmac, sys; print('sha256=' + hmac.digest(b'0123456789abcdef', sys.argv[1].encode(), 'sha256').hex())";
+    assert_eq!(
+        headers["x-conclave-signature"],
+        cluster.python(&["-c", hmac, body]).unwrap().run().unwrap().success().unwrap().trim()
+    );
+
+    let trail = cluster
+        .conclave(["audit", "lookup", "--event", "Subscribe", "--output", "json"])
+        .run()
+        .unwrap()
+        .success()
+        .unwrap();
+    assert!(trail.contains("sns.amazonaws.com") && !trail.contains("token="), "{trail}");
+    let folder = cluster.dir().to_owned();
+    cluster.kill_9(&[1]).unwrap();
+    let scan = Canary::new([("name", CANARY)]).unwrap().scan([folder]).unwrap();
+    assert!(scan.findings.is_empty(), "{:?}", scan.findings);
+    cluster.terminate().unwrap();
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn the_commands_of_the_page_lead_to_an_e_mail_and_to_a_webhook() {
+    let receivers = Receivers::start();
+    let cluster = receivers.cluster(1);
+    let recipe = commands_of("A read of a deleted secret")
+        .replace("https://hooks.example.com/conclave", &(receivers.webhook() + "/flaky"));
+    shell(&cluster, &(commands_of("An e-mail when a read is denied") + &recipe)).success().unwrap();
+    let reads = "
+        aws secretsmanager create-secret --name old --secret-string value
+        aws secretsmanager delete-secret --secret-id old
+        ! aws secretsmanager get-secret-value --secret-id old
+        aws iam create-user --user-name mallory
+        read -r AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY <<< $(aws iam create-access-key --user-name mallory \
+            --query 'AccessKey.[AccessKeyId,SecretAccessKey]' --output text)
+        ! aws secretsmanager get-secret-value --secret-id old";
+    shell(&cluster, reads).success().unwrap();
+
+    let mail = receivers.wait_for("mail", 1, EVALUATION).remove(0);
+    assert_eq!((&mail["to"], &mail["tls"]), (&json!("security@example.com"), &json!(true)));
+    assert_eq!(mail["subject"], "ALARM: \"denied-reads\" in US East (N. Virginia)");
+    assert!(mail["body"].as_str().unwrap().contains("Threshold Crossed: 1 datapoint [1.0 "), "{mail}");
+    let post = receivers.wait_for("post", 1, EVALUATION).remove(0);
+    assert_eq!(receivers.received("refused")[0]["body"], post["body"]);
+    let message = parsed(&parsed(&post["body"])["Message"]);
+    assert_eq!((&message["AlarmName"], &message["NewStateValue"]), (&json!("deleted-secret-read"), &json!("ALARM")));
+    assert_eq!((receivers.received("mail").len(), receivers.received("post").len()), (1, 1));
+
+    // `dev` has listed the secrets once.
+    let report = |form| cluster.conclave(["usage", "report", "--by", "principal", "--output", form]).run().unwrap();
+    let rows = report("csv").success().unwrap();
+    assert!(rows.starts_with("\u{feff}month,"), "{rows}");
+    assert!(
+        rows.contains(":root,us-east-1,0,0,0,4,0.00002,USD") && rows.contains("/mallory,us-east-1,0,0,0,1,"),
+        "{rows}"
+    );
+    assert_eq!(report("json").json().unwrap()["ResultsByTime"][0]["Total"]["UnblendedCost"]["Amount"], "0.000025");
+    assert!(report("table").success().unwrap().ends_with("so far: 0.000025 USD\n"));
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn a_receiver_that_the_operator_has_not_allowed_gets_no_packet() {
+    let receivers = Receivers::start();
+    // The name is listed, and stands for this machine.
+    let cluster = Cluster::start_with(1, &[("CONCLAVE_NOTIFY_ALLOW_HOSTS", "['localhost']")]).unwrap();
+    shell(&cluster, "aws sns create-topic --name security").success().unwrap();
+    for endpoint in [receivers.webhook(), receivers.webhook().replace("localhost", "127.0.0.1")] {
+        let refused = shell(
+            &cluster,
+            &format!("aws sns subscribe --topic-arn {TOPIC} --protocol https --notification-endpoint {endpoint}"),
+        );
+        assert!(
+            refused.stderr.contains("(InvalidParameter)") && refused.stderr.contains("[notify]"),
+            "{}",
+            refused.stderr
+        );
+    }
+    assert_eq!(shell(&cluster, "aws sns list-subscriptions").json().unwrap(), json!({"Subscriptions": []}));
+    assert_eq!(receivers.received("connection"), [] as [Value; 0]);
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn each_change_is_told_under_one_id_while_leaders_die() {
+    let receivers = Receivers::start();
+    let cluster = receivers.cluster(3);
+    let setup = format!(
+        "aws sns create-topic --name security
+         aws sns subscribe --topic-arn {TOPIC} --protocol https --notification-endpoint {}
+         aws cloudwatch put-metric-alarm --alarm-name flips --namespace Shop --metric-name none --statistic Sum \
+             --period 60 --evaluation-periods 1 --threshold 1 --comparison-operator GreaterThanThreshold \
+             --treat-missing-data ignore --ok-actions {TOPIC} --alarm-actions {TOPIC}",
+        receivers.webhook()
+    );
+    shell(&cluster, &setup).success().unwrap();
+    let kills = std::env::var("CONCLAVE_TEST_ALARM_KILLS").map_or(KILLS, |number| number.parse().unwrap());
+    for round in 0..kills {
+        let leader = cluster.leader(None).await.unwrap();
+        let request = SetAlarmStateRequest {
+            alarm_name: "flips".to_owned(),
+            state_value: if round % 2 == 0 { "ALARM" } else { "OK" }.to_owned(),
+            state_reason: Some(round.to_string()),
+            state_reason_data: None,
+        };
+        let client = MonitoringClient::new(cluster.channel(leader % 3 + 1).unwrap());
+        let set = until_async("the state is set", PATIENCE, async || {
+            Ok(client.clone().set_alarm_state(request.clone()).await.ok())
+        });
+        // The kills fall before the change is committed, and before, while and after its message is sent.
+        let kill = async {
+            tokio::time::sleep(Duration::from_millis(round * 137 % 400)).await;
+            cluster.kill_9(&[leader]).unwrap();
+        };
+        tokio::join!(set, kill).0.unwrap();
+        cluster.restart(leader).unwrap();
+        cluster.settled().await.unwrap();
+    }
+    let ids_by_change = || {
+        let mut ids: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+        for envelope in receivers.received("post").iter().map(|post| parsed(&post["body"])) {
+            ids.entry(parsed(&envelope["Message"])["NewStateReason"].to_string())
+                .or_default()
+                .insert(envelope["MessageId"].to_string());
+        }
+        Ok((ids.len() as u64 == kills).then_some(ids))
+    };
+    let ids = until("every change is told", PATIENCE, ids_by_change).unwrap();
+    assert!(ids.values().all(|ids| ids.len() == 1), "{ids:?}");
+    let history =
+        "aws cloudwatch describe-alarm-history --history-item-type Action --query 'length(AlarmHistoryItems)'";
+    assert_eq!(shell(&cluster, history).json().unwrap(), kills);
+    cluster.common_digest().await.unwrap();
+}

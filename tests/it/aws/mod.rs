@@ -1,0 +1,14 @@
+//! Compatibility with the AWS APIs: Secrets Manager, KMS, IAM, STS and CloudWatch.
+
+mod cloudwatch;
+mod iam;
+mod kms;
+pub(crate) mod model;
+mod replica_secrets;
+mod resource_policies;
+mod sdk_coverage;
+mod secrets;
+mod sigv4;
+mod sts;
+mod traces;
+mod web_identity;

@@ -1,0 +1,12 @@
+//! Conclave's own clients, and unmodified third-party tools.
+
+mod ansible;
+mod cli_contract;
+mod cli_usability;
+mod console;
+mod failover;
+pub(crate) mod interop;
+mod kms_tools;
+mod kubernetes;
+mod terraform;
+mod watch;

@@ -1,0 +1,362 @@
+//! A watcher learns of every change, whichever nodes die, and of nothing that it may not see.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{BufRead, BufReader};
+use std::process::{Child, Stdio};
+use std::thread;
+use std::time::Duration;
+
+use client::identity::{CreateUserRequest, DeleteUserPolicyRequest, PutUserPolicyRequest};
+use proto::secrets::v1 as pb;
+use proto::secrets::v1::secrets_client::SecretsClient;
+use proto::secrets::v1::watch_secrets_response::Event;
+use rustix::process::Signal;
+use serde_json::Value;
+use testkit::process::signal;
+use testkit::{Canary, Cluster, requests};
+use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep, timeout};
+use tonic::Streaming;
+use tonic::transport::Channel;
+use types::limits;
+use uuid::Uuid;
+
+use crate::encryption::plaintext_leaks::expect_clean;
+
+/// Writes while nodes die; `CONCLAVE_TEST_WATCHED_WRITES` names another number.
+const WRITES: usize = 150;
+/// Times that a permission is taken away; `CONCLAVE_TEST_WATCHED_REVOCATIONS` names another number.
+const REVOCATIONS: usize = 5;
+/// Watched secrets, unless there are more writes than so many to each.
+const SECRETS: usize = 20;
+const WRITES_TO_EACH: usize = 100;
+/// Versions that a secret may have, for those that get more writes by chance.
+const VERSIONS: u64 = 1_000;
+const PREFIX: &str = "watched/";
+/// Name of the secret that ends a watch.
+const END: &str = "watched/end";
+/// Time without a message after which a node is given up.
+const SILENCE: Duration = Duration::from_secs(30);
+/// Time for what must come some time.
+const AT_LAST: Duration = Duration::from_mins(2);
+const URI: &str = "spiffe://corp/ann";
+const ALLOW: &str = r#"{"Version":"2012-10-17","Statement":
+    {"Effect":"Allow","Action":"secretsmanager:DescribeSecret","Resource":"*"}}"#;
+
+fn number(variable: &str, default: usize) -> usize {
+    std::env::var(variable).ok().and_then(|text| text.parse().ok()).unwrap_or(default)
+}
+
+type Nodes = Vec<SecretsClient<Channel>>;
+
+fn nodes(cluster: &Cluster) -> Nodes {
+    cluster.ids().unwrap().iter().map(|id| cluster.secrets(*id).unwrap()).collect()
+}
+
+/// Gives a secret another value, on one node after the other until one has done it. Answers the version.
+async fn put(nodes: &Nodes, name: &str, value: &str) -> String {
+    let token = Uuid::new_v4().to_string();
+    let until = Instant::now() + AT_LAST;
+    for node in nodes.iter().cycle() {
+        let request = requests::put_secret_value(name, &token, value);
+        match timeout(Duration::from_secs(12), node.clone().put_secret_value(request)).await {
+            Ok(Ok(_)) => return token,
+            failed => assert!(Instant::now() < until, "{failed:?}"),
+        }
+        sleep(Duration::from_millis(50)).await;
+    }
+    unreachable!("there are nodes")
+}
+
+async fn create(nodes: &Nodes, name: &str) {
+    let request = requests::create_secret(name, &Uuid::new_v4().to_string(), "first");
+    nodes[0].clone().create_secret(request).await.unwrap();
+}
+
+/// A watcher that goes on by itself on another node.
+struct Follower {
+    nodes: Nodes,
+    at: usize,
+    request: pb::WatchSecretsRequest,
+    stream: Option<Streaming<pb::WatchSecretsResponse>>,
+    /// Current versions by name.
+    known: BTreeMap<String, String>,
+    /// Names of which the last stream has told.
+    told: Vec<String>,
+    resets: usize,
+}
+
+impl Follower {
+    fn new(nodes: Nodes) -> Self {
+        let request = pb::WatchSecretsRequest {
+            name_prefixes: vec![PREFIX.to_owned()],
+            include_values: true,
+            ..pb::WatchSecretsRequest::default()
+        };
+        Self { nodes, at: 0, request, stream: None, known: BTreeMap::new(), told: Vec::new(), resets: 0 }
+    }
+
+    /// Begins a stream on the next node that answers.
+    async fn begin(&mut self) -> Streaming<pb::WatchSecretsResponse> {
+        loop {
+            self.at += 1;
+            let mut node = self.nodes[self.at % self.nodes.len()].clone();
+            if let Ok(Ok(stream)) = timeout(Duration::from_secs(15), node.watch_secrets(self.request.clone())).await {
+                self.told.clear();
+                return stream.into_inner();
+            }
+            sleep(Duration::from_millis(100)).await;
+        }
+    }
+
+    async fn next(&mut self) -> Event {
+        loop {
+            let mut stream = match self.stream.take() {
+                Some(stream) => stream,
+                None => self.begin().await,
+            };
+            let Ok(Ok(Some(message))) = timeout(SILENCE, stream.message()).await else { continue };
+            self.stream = Some(stream);
+            return self.take(message);
+        }
+    }
+
+    fn take(&mut self, message: pb::WatchSecretsResponse) -> Event {
+        let event = message.event.unwrap();
+        assert!(self.told.is_empty() || self.request.after_index <= Some(message.index), "the index went back");
+        self.request.after_index = Some(message.index);
+        if !message.history.is_empty() {
+            self.request.history = message.history;
+        }
+        match &event {
+            Event::Changed(changed) => {
+                let name = changed.secret.as_ref().unwrap().name.clone();
+                let value = changed.value.as_ref().unwrap();
+                assert_eq!(value.version_id, changed.current_version_id);
+                self.told.push(name.clone());
+                self.known.insert(name, changed.current_version_id.clone());
+            }
+            Event::Gone(gone) => {
+                self.told.push(gone.name.clone());
+                self.known.remove(&gone.name);
+            }
+            Event::Reset(_) => self.resets += 1,
+            Event::Synced(_) | Event::Progress(_) => {}
+        }
+        event
+    }
+
+    async fn until(&mut self, is_last: impl Fn(&Event) -> bool) {
+        let all = async { while !is_last(&self.next().await) {} };
+        timeout(AT_LAST, all).await.expect("the watch tells all");
+    }
+}
+
+/// `conclave secret watch` under way. It is killed when this is dropped.
+struct Printing {
+    process: Child,
+    lines: mpsc::UnboundedReceiver<String>,
+}
+
+impl Printing {
+    fn start(cluster: &Cluster, arguments: &[&str]) -> Self {
+        let program = cluster.conclave([&["secret", "watch"][..], arguments].concat());
+        let mut process = program.command().stdin(Stdio::null()).stdout(Stdio::piped()).spawn().unwrap();
+        let printed = BufReader::new(process.stdout.take().unwrap());
+        let (tell, lines) = mpsc::unbounded_channel();
+        thread::spawn(move || printed.lines().map_while(Result::ok).try_for_each(|line| tell.send(line)));
+        Self { process, lines }
+    }
+
+    /// The lines up to the first one that ends so.
+    async fn until(&mut self, end: &str) -> Vec<String> {
+        let mut lines = Vec::new();
+        while !lines.last().is_some_and(|line: &String| line.ends_with(end)) {
+            let line = timeout(AT_LAST, self.lines.recv()).await.expect("the change is printed");
+            lines.push(line.expect("the command goes on"));
+        }
+        lines
+    }
+
+    /// Interrupts the command as Ctrl-C does; its exit status.
+    async fn interrupt(mut self) -> Option<i32> {
+        signal(self.process.id(), Signal::INT);
+        let end = async { while self.lines.recv().await.is_some() {} };
+        timeout(AT_LAST, end).await.expect("the command ends");
+        self.process.wait().unwrap().code()
+    }
+}
+
+impl Drop for Printing {
+    fn drop(&mut self) {
+        let _gone = self.process.kill();
+        let _status = self.process.wait();
+    }
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_command_prints_each_change_while_nodes_die_until_it_is_interrupted() {
+    const KEPT: &str = "watched/kept";
+    const DELETED: &str = "watched/deleted";
+    let cluster = Cluster::start(3).unwrap();
+    let nodes = nodes(&cluster);
+    for name in [KEPT, DELETED, "other"] {
+        create(&nodes, name).await;
+    }
+    let mut text = Printing::start(&cluster, &["--prefix", PREFIX]);
+    // The first watch of a cluster begins the history of changes, and no index before that is one to go on from.
+    text.until("").await;
+    let mut version = put(&nodes, KEPT, "second").await;
+    let line = text.until(&version).await.pop().unwrap();
+    let (after, change) = line.split_once(' ').unwrap();
+    assert_eq!(change, format!("changed {KEPT} {version}"));
+
+    // One of them is the node that the command listens to.
+    for id in cluster.ids().unwrap() {
+        cluster.kill_9(&[id]).unwrap();
+        put(&nodes, "other", "later").await;
+        version = put(&nodes, KEPT, "later").await;
+        let lines = text.until(&version).await;
+        assert!(lines.iter().all(|line| line.contains(PREFIX)), "{lines:?}");
+        cluster.restart(id).unwrap();
+        cluster.settled().await.unwrap();
+    }
+    cluster.client().unwrap().delete_secret(DELETED).await.unwrap();
+    text.until(&format!(" gone {DELETED}")).await;
+    assert_eq!(text.interrupt().await, Some(0));
+
+    let mut json = Printing::start(&cluster, &["--prefix", PREFIX, "--after", after, "--output", "json"]);
+    let mut told = Vec::new();
+    loop {
+        let line = json.until("}").await.pop().unwrap();
+        let event: Value = serde_json::from_str(&line).unwrap();
+        assert!(event["Index"].as_u64() >= after.parse::<u64>().ok(), "{event} after {after}");
+        let text = |value: &Value| value.as_str().unwrap().to_owned();
+        match event["Event"].as_str().unwrap() {
+            "changed" => told.push((text(&event["Secret"]["Name"]), Some(text(&event["CurrentVersionId"])))),
+            "gone" => told.push((text(&event["Name"]), None)),
+            "synced" => break,
+            _ => panic!("{event}"),
+        }
+    }
+    assert_eq!(told, [(KEPT.to_owned(), Some(version)), (DELETED.to_owned(), None)]);
+    assert_eq!(json.interrupt().await, Some(0));
+}
+
+fn is_end(event: &Event) -> bool {
+    matches!(event, Event::Changed(changed) if changed.secret.as_ref().is_some_and(|secret| secret.name == END))
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_watcher_misses_nothing_while_nodes_die_and_goes_on_after_a_restart_of_all() {
+    let cluster = Cluster::start(3).unwrap();
+    let (ids, nodes) = (cluster.ids().unwrap(), nodes(&cluster));
+    let writes = number("CONCLAVE_TEST_WATCHED_WRITES", WRITES);
+    let secrets = SECRETS.max(writes / WRITES_TO_EACH);
+    cluster.client().unwrap().set_quota("versions-per-secret", VERSIONS).await.unwrap();
+    let names: Vec<String> = (0..secrets).map(|number| format!("{PREFIX}{number}")).collect();
+    for name in &names {
+        create(&nodes, name).await;
+    }
+    let seed = fastrand::u64(..);
+    println!("seed {seed}");
+    let mut random = fastrand::Rng::with_seed(seed);
+    let mut follower = Follower::new(nodes.clone());
+    follower.until(|event| matches!(event, Event::Synced(_))).await;
+    assert_eq!(follower.known.len(), secrets);
+    let following = tokio::spawn(async move {
+        // The writes take as long as they take.
+        while !is_end(&follower.next().await) {}
+        follower
+    });
+
+    let writes = writes.div_ceil(2 * ids.len());
+    let canary = format!("canary-{}", Uuid::new_v4().simple());
+    let mut versions = BTreeMap::new();
+    for id in &ids {
+        for is_dead in [false, true] {
+            if is_dead {
+                cluster.kill_9(&[*id]).unwrap();
+            }
+            for _ in 0..writes {
+                let name = &names[random.usize(..secrets)];
+                versions.insert(name.clone(), put(&nodes, name, &canary).await);
+            }
+        }
+        cluster.restart(*id).unwrap();
+        cluster.settled().await.unwrap();
+    }
+    create(&nodes, END).await;
+    let mut follower = timeout(AT_LAST, following).await.expect("the watch tells all").unwrap();
+    for (name, version) in &versions {
+        assert_eq!(follower.known.get(name), Some(version), "{name}");
+    }
+
+    // Nobody watches while some of the secrets change and all nodes begin anew from their checkpoints.
+    follower.stream = None;
+    let changed: BTreeSet<&String> = names.iter().take(secrets / 2).collect();
+    for name in &changed {
+        put(&nodes, name, &canary).await;
+    }
+    cluster.conclave(["cluster", "snapshot"]).run().unwrap().success().unwrap();
+    cluster.kill_9(&ids).unwrap();
+    cluster.restart_all(&ids).unwrap();
+    cluster.settled().await.unwrap();
+    follower.until(|event| matches!(event, Event::Synced(_))).await;
+    assert_eq!((follower.told.iter().collect::<BTreeSet<_>>(), follower.resets), (changed, 0));
+
+    // A node without a quorum does not say that nothing is missing.
+    follower.until(|event| matches!(event, Event::Progress(_))).await;
+    let alone = follower.at % ids.len();
+    let others: Vec<u64> = ids.iter().enumerate().filter(|(at, _)| *at != alone).map(|(_, id)| *id).collect();
+    others.iter().for_each(|id| cluster.pause(*id).unwrap());
+    let mut stream = follower.stream.take().unwrap();
+    let silence = timeout(limits::WATCH_PROGRESS + Duration::from_secs(2), stream.message()).await;
+    others.iter().for_each(|id| cluster.resume(*id).unwrap());
+    assert!(!matches!(silence, Ok(Ok(Some(_)))), "{silence:?}");
+    expect_clean(&cluster, &Canary::new([("a value", canary.as_bytes())]).unwrap(), "after a watch");
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_watcher_is_told_of_no_change_after_its_permission_was_taken_away() {
+    let cluster = Cluster::start(3).unwrap();
+    let (ids, nodes) = (cluster.ids().unwrap(), nodes(&cluster));
+    let (identity, user_name) = (cluster.client().unwrap().identity(), "ann".to_owned());
+    identity.create_user(CreateUserRequest { user_name: user_name.clone(), ..Default::default() }).await.unwrap();
+    let bind = ["iam", "bind-certificate", "--certificate-uri", URI, "--user-name", "ann"];
+    cluster.conclave(bind).run().unwrap().success().unwrap();
+    let policy_name = "own".to_owned();
+    for turn in 0..number("CONCLAVE_TEST_WATCHED_REVOCATIONS", REVOCATIONS) {
+        let (user_name, policy_name, name) = (user_name.clone(), policy_name.clone(), format!("{PREFIX}{turn}"));
+        create(&nodes, &name).await;
+        let allow = PutUserPolicyRequest {
+            user_name: user_name.clone(),
+            policy_name: policy_name.clone(),
+            policy_document: ALLOW.to_owned(),
+        };
+        identity.put_user_policy(allow).await.unwrap();
+        let mut watcher = SecretsClient::new(cluster.channel_by(ids[turn % ids.len()], URI).unwrap());
+        let request = pb::WatchSecretsRequest { secret_ids: vec![name.clone()], ..pb::WatchSecretsRequest::default() };
+        let mut stream = watcher.watch_secrets(request).await.unwrap().into_inner();
+        let mut next = async || stream.message().await.unwrap().unwrap().event.unwrap();
+        assert!(matches!(next().await, Event::Changed(_)));
+        assert!(matches!(next().await, Event::Synced(_)));
+
+        identity.delete_user_policy(DeleteUserPolicyRequest { user_name, policy_name }).await.unwrap();
+        let later = requests::put_secret_value(&name, &Uuid::new_v4().to_string(), "later");
+        nodes[(turn + 1) % nodes.len()].clone().put_secret_value(later).await.unwrap();
+        let told = timeout(AT_LAST, async {
+            loop {
+                match next().await {
+                    Event::Progress(_) => {}
+                    event => return event,
+                }
+            }
+        });
+        let told = told.await.expect("the watcher hears of it");
+        assert!(matches!(&told, Event::Gone(gone) if gone.name == name), "turn {turn}: {told:?}");
+    }
+}

@@ -1,0 +1,196 @@
+//! The pages that people copy commands from: each example runs, in the order of its page and in one shell.
+//!
+//! A person does some steps of a page elsewhere: on other machines, as root, or with a telephone. `overrides.rs` lists
+//! them with the reasons.
+
+mod markdown;
+mod overrides;
+mod shell;
+
+use std::fs;
+use std::path::Path;
+
+use regex::Regex;
+use serde_json::Value;
+use testkit::provision::source_root;
+use testkit::{Cluster, Program, Provision};
+
+use markdown::{Block, Command, blocks};
+use overrides::{GUIDE, Left, Page, README};
+use shell::Ended;
+
+use crate::support::languages::Languages;
+
+/// Characters of a command's output that a failure shows.
+const SHOWN_CHARS: usize = 1_500;
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn the_examples_of_the_readme_run() {
+    let cluster = Cluster::start(3).unwrap();
+    let dir = cluster.dir().display();
+    // The folders that the page gives to its two clusters.
+    let places =
+        [("/tmp/conclave-dev-x1Y2z3", dir.to_string()), ("/tmp/c ", format!("{dir} ")), ("/tmp/c/", format!("{dir}/"))];
+    README.run(|command| places.iter().fold(command.to_owned(), |text, (shown, real)| text.replace(shown, real)));
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn the_examples_of_the_operators_guide_run() {
+    GUIDE.run(str::to_owned);
+}
+
+/// Languages of the programs that the pages on gRPC show, with the ends of their files' names.
+const LANGUAGES: [(&str, &str); 3] = [("python", "py"), ("javascript", "js"), ("go", "go")];
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn programs_for_several_nodes_read_a_secret_while_one_is_down() {
+    let cluster = Cluster::start(3).unwrap();
+    cluster.conclave(["secret", "create", "db"]).stdin("hunter2").run().unwrap().success().unwrap();
+    let languages = Languages::generate(&cluster).unwrap();
+    let folder = tempfile::tempdir().unwrap();
+    let page = fs::read_to_string(source_root().join("proto/several-nodes.md")).unwrap();
+    let mut programs = Vec::new();
+    for block in blocks(&page) {
+        let Some((_, end)) = LANGUAGES.iter().find(|(language, _)| *language == block.language) else { continue };
+        let source = folder.path().join(format!("get_secret.{end}"));
+        fs::write(&source, &block.text).unwrap();
+        programs.push(languages.program(&cluster, &source).unwrap().args(["db"]));
+    }
+    assert_eq!(programs.len(), LANGUAGES.len());
+    // The first one that their lists name.
+    cluster.kill_9(&[cluster.ids().unwrap()[0]]).unwrap();
+    for program in programs {
+        assert_eq!(program.run().unwrap().success().unwrap(), "hunter2\n", "{program}");
+    }
+}
+
+/// Runs the commands below these headings of a page in one shell, each as `adapt` has it. All of them must succeed.
+pub(crate) fn follow(path: &str, headings: &[&str], bash: Program, adapt: impl Fn(&str) -> String) {
+    let results = tempfile::tempdir().unwrap();
+    let blocks = blocks(&fs::read_to_string(source_root().join(path)).unwrap());
+    let here = blocks.iter().filter(|block| block.language == "console" && headings.contains(&block.heading.as_str()));
+    let scripts: Vec<String> = here.flat_map(Block::commands).map(|command| adapt(&command.text)).collect();
+    assert!(!scripts.is_empty(), "{path} has no commands below {headings:?}");
+    for (script, ended) in scripts.iter().zip(shell::run(bash, results.path(), &scripts).unwrap()) {
+        assert_eq!(ended.status, Some(0), "$ {script}\n{}", ended.output);
+    }
+}
+
+/// The first block in a language below a heading of a page.
+pub(crate) fn example(path: &str, heading: &str, language: &str) -> String {
+    let blocks = blocks(&fs::read_to_string(source_root().join(path)).unwrap());
+    let found = blocks.into_iter().find(|block| block.heading == heading && block.language == language);
+    found.unwrap_or_else(|| panic!("{path} has no {language} below {heading:?}")).text
+}
+
+impl Page {
+    /// Runs the commands of the page, each as `adapt` has it, and compares what they say with what the page shows.
+    fn run(&self, adapt: impl Fn(&str) -> String) {
+        let (home, results) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let blocks = blocks(&fs::read_to_string(source_root().join(self.path)).unwrap());
+        blocks.iter().for_each(|block| show(block, home.path()));
+
+        let examples = blocks.iter().filter(|block| block.language == "console");
+        let examples = examples.flat_map(|block| block.commands().into_iter().map(move |command| (block, command)));
+        let (left, run): (Vec<_>, Vec<_>) = examples.partition(|(block, command)| self.leaves(block, command));
+        self.lists_are_true(&left, &run);
+        let script = |(_, command): &(&Block, Command)| {
+            let before = self.before.iter().find(|(next, _)| *next == command.plain).map_or("", |(_, step)| *step);
+            format!("{before}\n{}", adapt(&command.text))
+        };
+        let scripts: Vec<String> = run.iter().map(script).collect();
+
+        let ended = shell::run(bash(home.path()), results.path(), &scripts).unwrap();
+        let wrong = run.iter().zip(&ended).filter_map(|((_, command), ended)| self.fault(command, ended));
+        let wrong: Vec<String> = wrong.collect();
+        assert!(wrong.is_empty(), "{}: {} examples do not work:\n{}", self.path, wrong.len(), wrong.join("\n"));
+    }
+
+    fn leaves(&self, block: &Block, command: &Command) -> bool {
+        let mut here = self.left.iter().filter(|left| left.heading == block.heading);
+        here.any(|left| left.commands.contains(&command.plain.as_str()))
+    }
+
+    /// Every command in a list stands on the page.
+    fn lists_are_true(&self, left: &[(&Block, Command)], run: &[(&Block, Command)]) {
+        for Left { heading, why, commands } in self.left {
+            for listed in *commands {
+                let is_there =
+                    left.iter().any(|(block, command)| block.heading == *heading && command.plain == *listed);
+                assert!(is_there, "{} has no `{listed}` under {heading:?} ({why})", self.path);
+            }
+        }
+        for (listed, _) in self.refused.iter().chain(self.before) {
+            assert!(run.iter().any(|(_, command)| command.plain == *listed), "{} has no `{listed}`", self.path);
+        }
+    }
+
+    /// The difference between what a command did and what the page says.
+    fn fault(&self, command: &Command, ended: &Ended) -> Option<String> {
+        let refusal = self.refused.iter().find(|(refused, _)| *refused == command.plain).map(|(_, answer)| *answer);
+        // The same command may succeed later on the page, where no refusal is shown.
+        let refusal = refusal.filter(|answer| command.text.contains(answer) || command.output.contains(answer));
+        let has_ended_so = match refusal {
+            Some(answer) => ended.status != Some(0) && ended.output.contains(answer),
+            None => ended.status == Some(0),
+        };
+        if has_ended_so && shows(&command.output, &ended.output) {
+            return None;
+        }
+        let output: String = ended.output.chars().take(SHOWN_CHARS).collect();
+        Some(format!("$ {}\nended with {:?}:\n{output}", command.text, ended.status))
+    }
+}
+
+/// Writes the files that a page shows, and compares those that stand in this repository.
+fn show(block: &Block, folder: &Path) {
+    let text = &block.text;
+    match block.language.as_str() {
+        "python" => fs::write(folder.join(block.file().expect("the name of the program")), text).unwrap(),
+        "rust" => {
+            let file = block.file().expect("the path of the example");
+            assert_eq!(fs::read_to_string(source_root().join(file)).unwrap(), *text, "{file} is another one");
+        }
+        "json" => drop(serde_json::from_str::<Value>(text).unwrap()),
+        "console" | "text" | "toml" | "yaml" => {}
+        other => panic!("the tests know no examples in {other:?}"),
+    }
+}
+
+/// A shell in a home of its own, with the programs that the pages ask for.
+fn bash(home: &Path) -> Program {
+    let provision = Provision::from_environment().unwrap();
+    let folders = [provision.binary(), provision.python().unwrap()].map(|program| program.parent().unwrap().display());
+    let [conclave, python] = folders;
+    Program::new("/bin/bash", home).in_directory(home).envs([("PATH", format!("{conclave}:{python}:/usr/bin:/bin"))])
+}
+
+/// Returns whether an output has what a page shows of it. Line ends are as good as spaces, `...` stands for anything,
+/// and each run has accounts of its own.
+fn shows(shown: &str, output: &str) -> bool {
+    let account = Regex::new(r"\b\d{12}\b").unwrap();
+    let plain = |text: &str| {
+        let text = account.replace_all(text, "ACCOUNT");
+        text.split_whitespace().collect::<Vec<_>>().join(" ")
+    };
+    let (shown, output) = (plain(shown), plain(output));
+    let mut rest = output.as_str();
+    shown.split("...").map(str::trim).all(|part| match rest.split_once(part) {
+        Some((_, behind)) => {
+            rest = behind;
+            true
+        }
+        None => false,
+    })
+}
+
+#[test]
+fn an_output_is_compared_by_what_the_page_shows() {
+    let output = "account 482910375516\nroot access key:\n  AWS_ACCESS_KEY_ID=AKIAX\n  AWS_SECRET_ACCESS_KEY=y\n";
+    assert!(shows("", output) && shows("account 111122223333\nroot access\nkey: AWS_ACCESS_KEY_ID=...\n", output));
+    assert!(shows("... key: ... AWS_SECRET_ACCESS_KEY=...", output));
+    assert!(!shows("AWS_SECRET_ACCESS_KEY=... key:", output) && !shows("user", output));
+}

@@ -1,0 +1,137 @@
+//! The leader is killed at each step of a change of the keyring, by the kernel, as it makes the call that the step is.
+
+use std::fs;
+use std::path::Path;
+
+use key_service::{Keyfile, Keyring};
+use serde_json::Value;
+use testkit::process::is_alive;
+use testkit::{Cluster, PATIENCE, Strace, until};
+
+use crate::encryption::seal::{NAME, Reader, VALUE, conclave, reads, restart};
+
+/// A step of a node that takes a keyring: a call and the file that it is about.
+#[derive(Clone, Copy, Debug)]
+struct Step {
+    what: &'static str,
+    call: &'static str,
+    /// In the node's data directory; that itself where it is empty. `PID` stands for the node's process.
+    file: &'static str,
+    /// The number of the call.
+    when: u32,
+}
+
+/// In the order in which they come: the command is appended, the number of the keyring is noted, then the file is
+/// replaced. What comes after the last one is the answer.
+const STEPS: [Step; 7] = [
+    Step { what: "before the command is durable", call: "fdatasync", file: "log", when: 1 },
+    Step { what: "before the number is noted", call: "rename", file: "keyring.revision.PID.tmp", when: 1 },
+    Step { what: "before the number is durable", call: "fsync", file: "", when: 1 },
+    Step { what: "after the number is noted", call: "openat", file: "keyring.tmp", when: 1 },
+    Step { what: "before the new file is durable", call: "fsync", file: "keyring.tmp", when: 1 },
+    Step { what: "before the file is replaced", call: "rename", file: "keyring.tmp", when: 1 },
+    Step { what: "after the file is replaced", call: "fsync", file: "", when: 2 },
+];
+
+/// Kills a process as it comes to a step. `None` where it came there by itself before strace had all of its threads:
+/// the leader appends commands of its own too, such as the dates of reads.
+fn kill_at(cluster: &Cluster, leader: u64, step: Step) -> Option<Strace> {
+    let node = cluster.node(leader).unwrap();
+    let path = match step.file {
+        "log" => last_segment(&node.data_dir.join("log")),
+        file => node.data_dir.join(file.replace("PID", &node.pid.to_string())),
+    };
+    // The signal is there before the kernel begins the call.
+    let inject = format!("inject={}:signal=SIGKILL:when={}", step.call, step.when);
+    let path = path.to_str().unwrap().trim_end_matches('/').to_owned();
+    let strace = cluster.provision().strace().unwrap();
+    match Strace::attach(strace, node.pid, &[step.call], &["-P", &path, "-e", &inject]) {
+        Ok(strace) => Some(strace),
+        Err(_) if !is_alive(node.pid) => None,
+        Err(error) => panic!("{error:#}"),
+    }
+}
+
+fn last_segment(log: &Path) -> std::path::PathBuf {
+    let names = fs::read_dir(log).unwrap().map(|entry| entry.unwrap().path());
+    names.filter(|path| path.extension().is_some_and(|it| it == "log")).max().unwrap()
+}
+
+/// The terms that every node needs to start, opened with its own provider.
+fn opened_terms(cluster: &Cluster) -> Vec<(Vec<u8>, Vec<u32>)> {
+    let nodes = cluster.nodes().unwrap().into_iter();
+    let opened = nodes.map(|node| {
+        let keyfile = Keyfile::open(cluster.dir().join(format!("nodes/{}/root.keyfile", node.id))).unwrap();
+        let path = node.data_dir.join("keyring");
+        let keyring = Keyring::load(&path).unwrap();
+        (fs::read(&path).unwrap(), keyring.unseal(&[&keyfile]).unwrap().barrier.terms())
+    });
+    opened.collect()
+}
+
+async fn change_while_the_leader_dies_at_each_step(command: &'static str) {
+    let cluster = Cluster::start(3).unwrap();
+    let ids = cluster.ids().unwrap();
+    cluster.conclave(["secret", "create", NAME]).stdin(VALUE).run().unwrap().success().unwrap();
+    // From the second one on there is a number beside the file.
+    conclave(&cluster, &["operator", command]);
+    let reader = Reader::start(&cluster);
+    let mut revision = 1;
+    for step in STEPS {
+        let (leader, pid, strace) = loop {
+            let leader = cluster.leader(None).await.unwrap();
+            let pid = cluster.node(leader).unwrap().pid;
+            if let Some(strace) = kill_at(&cluster, leader, step) {
+                break (leader, pid, strace);
+            }
+            cluster.restart(leader).unwrap();
+            cluster.settled().await.unwrap();
+        };
+        let changing = std::thread::spawn({
+            let program = cluster.conclave(["operator", command, "--output", "json"]);
+            move || program.run().unwrap()
+        });
+        until(&format!("the leader to come to the step {step:?}"), PATIENCE, || Ok((!is_alive(pid)).then_some(())))
+            .unwrap();
+        drop(strace);
+        let finished = changing.join().unwrap();
+        cluster.restart(leader).unwrap();
+        cluster.settled().await.unwrap();
+        // If the node that was asked has died, the operator asks again.
+        let changed: Value = match finished.code {
+            Some(0) => serde_json::from_str(&finished.stdout).unwrap(),
+            _ => conclave(&cluster, &["operator", command]),
+        };
+        let now = changed["revision"].as_u64().unwrap();
+        // The leader retires terms by itself, which is a change too.
+        assert!(now > revision && now <= revision + 3, "{}: {revision}, then {changed}", step.what);
+        revision = now;
+        for id in &ids {
+            reads(&cluster, *id).await;
+        }
+    }
+    assert!(reader.end().await > 0);
+    // Every node opens its data at a start, and with the terms in its file alone.
+    restart(&cluster, &ids);
+    for id in &ids {
+        reads(&cluster, *id).await;
+    }
+    cluster.common_digest().await.unwrap();
+    until("one keyring on all nodes", PATIENCE, || {
+        let opened = opened_terms(&cluster);
+        Ok(opened.windows(2).all(|pair| pair[0] == pair[1]).then_some(()))
+    })
+    .unwrap();
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_that_dies_at_any_step_of_a_new_barrier_term_leaves_everything_readable() {
+    change_while_the_leader_dies_at_each_step("rotate-barrier").await;
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_that_dies_at_any_step_of_a_new_root_key_leaves_everything_readable() {
+    change_while_the_leader_dies_at_each_step("rotate-root").await;
+}

@@ -1,0 +1,227 @@
+//! A root key in a token: SoftHSM, a PKCS#11 module in software, which each node loads into a process of its own.
+
+use std::fs;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use serde_json::Value;
+use tempfile::TempDir;
+use testkit::{Cluster, PATIENCE, until};
+
+use crate::encryption::seal::{NAME, VALUE, hide_keyfile, reads, restart, seals, show_keyfile, until_sealed};
+use crate::support::manual_cluster::ByHand;
+
+const PIN: &str = "fedcba123456";
+const TOKEN: &str = "conclave";
+const KEY: &str = "root";
+
+/// A token in a directory of its own.
+struct SoftHsm {
+    dir: TempDir,
+}
+
+impl SoftHsm {
+    fn new() -> Self {
+        let hsm = Self { dir: TempDir::with_prefix("conclave-softhsm-").unwrap() };
+        fs::create_dir(hsm.tokens()).unwrap();
+        let configuration = format!("directories.tokendir = {}\nlog.level = ERROR\n", hsm.tokens().display());
+        fs::write(hsm.configuration(), configuration).unwrap();
+        hsm.write_pin(PIN);
+        let made = Command::new("softhsm2-util")
+            .args(["--init-token", "--free", "--label", TOKEN, "--so-pin", "abcdef654321", "--pin", PIN])
+            .env("SOFTHSM2_CONF", hsm.configuration())
+            .output()
+            .unwrap();
+        assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
+        hsm
+    }
+
+    fn tokens(&self) -> PathBuf {
+        self.dir.path().join("tokens")
+    }
+
+    fn configuration(&self) -> PathBuf {
+        self.dir.path().join("softhsm2.conf")
+    }
+
+    fn pin_file(&self) -> PathBuf {
+        self.dir.path().join("pin")
+    }
+
+    fn write_pin(&self, pin: &str) {
+        write_pin(&self.pin_file(), pin);
+    }
+
+    /// Pulls the token out.
+    fn remove(&self) {
+        fs::rename(self.tokens(), self.dir.path().join("aside")).unwrap();
+        fs::create_dir(self.tokens()).unwrap();
+    }
+
+    /// Puts it back.
+    fn put_back(&self) {
+        fs::remove_dir(self.tokens()).unwrap();
+        fs::rename(self.dir.path().join("aside"), self.tokens()).unwrap();
+    }
+
+    /// `[keys.pkcs11]` as a variable has it.
+    fn setting(&self) -> String {
+        format!(
+            "{{ module = '{}', token = '{TOKEN}', key = '{KEY}', pin_file = '{}', timeout_s = 120, environment = {{ \
+             SOFTHSM2_CONF = '{}' }} }}",
+            library().display(),
+            self.pin_file().display(),
+            self.configuration().display()
+        )
+    }
+}
+
+fn library() -> PathBuf {
+    std::env::var_os("CONCLAVE_TEST_SOFTHSM").expect("CONCLAVE_TEST_SOFTHSM is the library of SoftHSM").into()
+}
+
+fn write_pin(path: &Path, pin: &str) {
+    let _ = fs::remove_file(path);
+    fs::write(path, format!("{pin}\n")).unwrap();
+    fs::set_permissions(path, fs::Permissions::from_mode(0o600)).unwrap();
+}
+
+fn provider_id() -> String {
+    format!("pkcs11-{TOKEN}/{KEY}")
+}
+
+fn operator(cluster: &Cluster, arguments: &[&str]) -> Value {
+    let arguments = [&["operator"], arguments, &["--output", "json"]].concat();
+    cluster.conclave(arguments).run().unwrap().json().unwrap()
+}
+
+fn why(cluster: &Cluster, id: u64) -> String {
+    seals(cluster)[&id]["why"].as_str().unwrap_or_default().to_owned()
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn a_token_opens_a_new_cluster_by_itself_and_a_refused_pin_is_tried_once() {
+    let hsm = SoftHsm::new();
+    let (module, pin_file) = (library().display().to_string(), hsm.pin_file().display().to_string());
+    let variable = format!("SOFTHSM2_CONF={}", hsm.configuration().display());
+    let line = ["--provider", "pkcs11", "--pkcs11-module", &module, "--pkcs11-token", TOKEN, "--pkcs11-key", KEY];
+    let more = ["--pkcs11-pin-file", &pin_file, "--pkcs11-env", &variable, "--pkcs11-create-key"];
+    let (mut cluster, _) = ByHand::init(&[&line[..], &more].concat(), "");
+    cluster.issue(&[]);
+    // The PIN is not among what was issued.
+    let unready = cluster.server(1, &["--check"]).run().unwrap();
+    assert!(unready.code == Some(1) && unready.stderr.contains("token.pin"), "{unready:?}");
+    let ids = cluster.ids();
+    for id in &ids {
+        write_pin(&cluster.node_dir(*id).join("token.pin"), PIN);
+    }
+    cluster.server(1, &["--check"]).run().unwrap().success().unwrap();
+    cluster.start(&ids);
+    cluster.join();
+    cluster.create(NAME, VALUE);
+    cluster.restart(&ids);
+    for id in &ids {
+        cluster.reads(*id, NAME, VALUE);
+    }
+
+    // A PIN that others can read is a mistake of whoever set the node up.
+    let pin = cluster.node_dir(3).join("token.pin");
+    cluster.kill(3);
+    fs::set_permissions(&pin, fs::Permissions::from_mode(0o640)).unwrap();
+    let refused = cluster.server(3, &[]).run().unwrap();
+    assert!(refused.code == Some(1) && refused.stderr.contains("has mode 0640"), "{refused:?}");
+
+    write_pin(&pin, "000000");
+    cluster.restart(&[3]);
+    cluster.until_sealed(&[3]);
+    let why = cluster.seals()[&3]["why"].as_str().unwrap().to_owned();
+    assert!(why.contains(&provider_id()) && why.contains("holds a PIN that the token refused"), "{why}");
+    // The note is written at each refusal, so while it is the same file nothing was tried again.
+    let note = cluster.node_dir(3).join("data/refused-pin");
+    let inode = || fs::metadata(&note).unwrap().ino();
+    let (first, mentioned) = (inode(), || cluster_mentions(&cluster, "the node is sealed"));
+    let before = mentioned();
+    cluster.restart(&[3]);
+    until("the node to try again", PATIENCE, || {
+        Ok((cluster_mentions(&cluster, "the node is sealed") > before).then_some(()))
+    })
+    .unwrap();
+    cluster.until_sealed(&[3]);
+    // By hand too.
+    let by_hand = cluster.at(&[3], ["operator", "unseal"]).run().unwrap();
+    assert!(by_hand.stdout.contains("holds a PIN that the token refused"), "{by_hand:?}");
+    assert_eq!(inode(), first);
+    assert!(!fs::read_to_string(&note).unwrap().contains("000000"));
+
+    write_pin(&pin, PIN);
+    cluster.reads(3, NAME, VALUE);
+    assert!(!note.exists());
+}
+
+fn cluster_mentions(cluster: &ByHand, text: &str) -> usize {
+    cluster.logged(3).matches(text).count()
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_token_that_is_gone_stops_no_node_that_runs_and_the_second_provider_opens() {
+    let hsm = SoftHsm::new();
+    let setting = hsm.setting();
+    let settings = [("CONCLAVE_KEYS_PKCS11", setting.as_str()), ("CONCLAVE_KEYS_PEER_UNSEAL", "false")];
+    let cluster = Cluster::start_with(3, &settings).unwrap();
+    let ids = cluster.ids().unwrap();
+    cluster.conclave(["secret", "create", NAME]).stdin(VALUE).run().unwrap().success().unwrap();
+    let keyless = cluster.conclave(["operator", "provider", "add", "pkcs11"]).run().unwrap();
+    assert!(keyless.code == Some(1) && keyless.stderr.contains("token conclave has no AES key root"), "{keyless:?}");
+    let added = operator(&cluster, &["provider", "add", "pkcs11", "--create-key"]);
+    assert_eq!(added["providers"][1]["id"], provider_id(), "{added}");
+    let reports = operator(&cluster, &["provider", "verify"]);
+    assert!(reports["providers"].as_array().unwrap().iter().all(|report| report["opens"] == true), "{reports}");
+
+    hsm.remove();
+    for id in &ids {
+        reads(&cluster, *id).await;
+    }
+    cluster.conclave(["secret", "create", "seal/two"]).stdin("two").run().unwrap().success().unwrap();
+    let reports = operator(&cluster, &["provider", "verify"]);
+    let report = &reports["providers"][1];
+    assert!(report["opens"] == false && report["error"].as_str().unwrap().contains("is not there"), "{reports}");
+    operator(&cluster, &["rotate-barrier"]);
+
+    // Without both providers the missing one is named, and the second one opens once it is there.
+    for id in &ids {
+        hide_keyfile(&cluster, *id);
+    }
+    restart(&cluster, &ids);
+    until_sealed(&cluster, &ids);
+    let told = why(&cluster, 2);
+    assert!(told.contains(&format!("pkcs11 provider {} failed", provider_id())), "{told}");
+    assert!(told.contains("token conclave is not there") && told.contains("root.keyfile"), "{told}");
+    for id in &ids {
+        show_keyfile(&cluster, *id);
+    }
+    for id in &ids {
+        reads(&cluster, *id).await;
+    }
+    // The same the other way round: the token opens alone.
+    hsm.put_back();
+    let keyfile = operator(&cluster, &["provider", "list"])["providers"][0]["id"].as_str().unwrap().to_owned();
+    operator(&cluster, &["provider", "remove", &keyfile]);
+    let last = cluster.conclave(["operator", "provider", "remove", &provider_id()]).run().unwrap();
+    assert!(last.code == Some(1) && last.stderr.contains("is the last provider"), "{last:?}");
+    operator(&cluster, &["rotate-root"]);
+    restart(&cluster, &ids);
+    for id in &ids {
+        reads(&cluster, *id).await;
+    }
+    // And back to the keyfile.
+    operator(&cluster, &["provider", "add", "keyfile"]);
+    operator(&cluster, &["provider", "remove", &provider_id()]);
+    hsm.remove();
+    restart(&cluster, &ids);
+    for id in &ids {
+        reads(&cluster, *id).await;
+    }
+}

@@ -1,0 +1,330 @@
+//! A sealed node serves nothing, holds no key, and says so. The tests show the ways that unseal it, and those that must
+//! not.
+
+mod peers;
+mod providers;
+mod root_certificates;
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::PathBuf;
+use std::process::Stdio;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+
+use http::{Request, StatusCode};
+use http_body_util::BodyExt;
+use proto::cluster::v1::seal_client::SealClient;
+use proto::cluster::v1::{SealStatusRequest, SealStatusResponse, UnsealRequest};
+use regex::bytes::Regex;
+use serde_json::{Value, json};
+use testkit::process::is_alive;
+use testkit::{Cluster, PATIENCE, until, until_async};
+use tonic::body::Body;
+use tonic::client::GrpcService;
+use tonic::transport::Channel;
+
+use crate::encryption::key_memory::memory;
+use crate::support::bulk;
+
+pub(crate) const NAME: &str = "seal/name-5d0c91e7b2f64a83";
+pub(crate) const VALUE: &str = "value-0c6b1f7d2a9e4853";
+
+/// The status and the body of a path of one node.
+async fn get(cluster: &Cluster, id: u64, path: &str) -> (StatusCode, String) {
+    get_by(cluster.channel(id).unwrap(), path).await
+}
+
+pub(crate) async fn get_by(mut channel: Channel, path: &str) -> (StatusCode, String) {
+    let request = Request::get(format!("https://localhost{path}")).body(Body::empty()).unwrap();
+    std::future::poll_fn(|cx| GrpcService::<Body>::poll_ready(&mut channel, cx)).await.unwrap();
+    let response = GrpcService::call(&mut channel, request).await.unwrap();
+    let status = response.status();
+    let body = response.into_body().collect().await.unwrap().to_bytes();
+    (status, String::from_utf8(body.to_vec()).unwrap())
+}
+
+pub(crate) fn conclave(cluster: &Cluster, arguments: &[&str]) -> Value {
+    cluster.conclave(arguments).args(["--output", "json"]).run().unwrap().json().unwrap()
+}
+
+/// The seal of each node, as the node reports it, by id; nodes that do not answer are left out.
+pub(crate) fn seals(cluster: &Cluster) -> BTreeMap<u64, Value> {
+    let finished = cluster.conclave(["operator", "seal-status", "--output", "json"]).run().unwrap();
+    let told: Value = serde_json::from_str(&finished.stdout).unwrap();
+    let nodes = told["nodes"].as_array().unwrap().iter();
+    nodes.filter_map(|node| Some((node["id"].as_u64()?, node.clone()))).collect()
+}
+
+pub(crate) fn until_sealed(cluster: &Cluster, ids: &[u64]) {
+    until("the seal", PATIENCE, || {
+        let seals = seals(cluster);
+        Ok(ids.iter().all(|id| seals.get(id).is_some_and(|seal| seal["sealed"] == true)).then_some(()))
+    })
+    .unwrap();
+}
+
+fn keyfile(cluster: &Cluster, id: u64) -> PathBuf {
+    cluster.dir().join(format!("nodes/{id}/root.keyfile"))
+}
+
+/// Takes the keyfile away, so that nothing at hand opens the root key.
+pub(crate) fn hide_keyfile(cluster: &Cluster, id: u64) {
+    fs::rename(keyfile(cluster, id), keyfile(cluster, id).with_extension("hidden")).unwrap();
+}
+
+pub(crate) fn show_keyfile(cluster: &Cluster, id: u64) {
+    fs::rename(keyfile(cluster, id).with_extension("hidden"), keyfile(cluster, id)).unwrap();
+}
+
+pub(crate) fn restart(cluster: &Cluster, ids: &[u64]) {
+    cluster.kill_9(ids).unwrap();
+    cluster.restart_all(ids).unwrap();
+}
+
+pub(crate) async fn reads(cluster: &Cluster, id: u64) {
+    let signed = cluster.signed(id).unwrap();
+    until_async(&format!("node {id} to serve"), PATIENCE, async || {
+        let Ok(answer) = signed.call("GetSecretValue", &json!({ "SecretId": NAME })).await else { return Ok(None) };
+        if answer.status != StatusCode::OK {
+            return Ok(None);
+        }
+        assert_eq!(answer.json()?["SecretString"], VALUE);
+        Ok(Some(()))
+    })
+    .await
+    .unwrap();
+}
+
+/// A node's client port, with a certificate of the cluster that is bound to nobody.
+fn channel_of_nobody(cluster: &Cluster, id: u64) -> Channel {
+    cluster.channel_by(id, "spiffe://corp/billing").unwrap()
+}
+
+/// The patterns that are in the memory of a process; `None` if the test may not read it.
+fn in_memory(pid: u32, patterns: &[&[u8]]) -> Option<Vec<bool>> {
+    let escaped = |pattern: &&[u8]| pattern.iter().map(|byte| format!("\\x{byte:02x}")).collect::<String>();
+    let searched = patterns.iter().map(|pattern| Regex::new(&format!("(?-u){}", escaped(pattern))).unwrap());
+    let searched: Vec<Regex> = searched.collect();
+    let mut found = vec![false; patterns.len()];
+    for piece in memory(pid)? {
+        for (found, pattern) in found.iter_mut().zip(&searched) {
+            *found = *found || pattern.is_match(&piece);
+        }
+    }
+    Some(found)
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_sealed_cluster_serves_nothing_keeps_no_key_and_opens_again() {
+    let cluster = Cluster::start(3).unwrap();
+    let ids = cluster.ids().unwrap();
+    cluster.conclave(["secret", "create", NAME]).stdin(VALUE).run().unwrap().success().unwrap();
+    let pids: Vec<u32> = cluster.nodes().unwrap().iter().map(|node| node.pid).collect();
+    for id in &ids {
+        reads(&cluster, *id).await;
+    }
+    until_async("one leader and two standbys", PATIENCE, async || {
+        let mut parts = Vec::new();
+        for id in &ids {
+            parts.push(get(&cluster, *id, "/healthz").await.1);
+        }
+        parts.sort();
+        Ok((parts == ["ok\nleader\n", "ok\nstandby\n", "ok\nstandby\n"]).then_some(()))
+    })
+    .await
+    .unwrap();
+    assert!(get(&cluster, 1, "/metrics").await.1.contains("\nconclave_sealed 0\n"));
+    // The key of the keyfile is read when it is used. The name is in the state, in the clear.
+    let digits = fs::read_to_string(keyfile(&cluster, 1)).unwrap();
+    let key = hex::decode(digits.trim()).unwrap();
+    let patterns = [NAME.as_bytes(), key.as_slice(), digits.trim().as_bytes()];
+    let before = in_memory(pids[0], &patterns);
+
+    let sealed = conclave(&cluster, &["operator", "seal"]);
+    assert!(sealed["nodes"].as_array().unwrap().iter().all(|node| node["sealed"] == true), "{sealed}");
+    until_sealed(&cluster, &ids);
+    for (id, pid) in ids.iter().zip(&pids) {
+        assert!(is_alive(*pid), "node {id}");
+        assert_eq!(fs::read_to_string(format!("/proc/{pid}/comm")).unwrap(), "conclave\n");
+        assert_eq!(get(&cluster, *id, "/healthz").await, (StatusCode::OK, "ok\nsealed\n".to_owned()));
+        assert_eq!(get(&cluster, *id, "/readyz").await, (StatusCode::SERVICE_UNAVAILABLE, "sealed\n".to_owned()));
+        assert!(get(&cluster, *id, "/metrics").await.1.contains("\nconclave_sealed 1\n"));
+        // The request has another name than the one that is searched for: a request is in memory too.
+        let answer =
+            cluster.signed(*id).unwrap().call("GetSecretValue", &json!({ "SecretId": "other" })).await.unwrap();
+        assert_eq!(answer.status, StatusCode::SERVICE_UNAVAILABLE);
+        assert!(answer.body.contains("sealed"), "{}", answer.body);
+        let request = proto::cluster::v1::StatusRequest {};
+        let status = cluster.admin(*id).unwrap().status(request).await.unwrap_err();
+        assert_eq!((status.code(), status.message()), (tonic::Code::Unavailable, "The node is sealed."));
+        if let Some(found) = in_memory(*pid, &patterns) {
+            assert_eq!(found, [false; 3], "node {id}");
+            assert!(before.as_ref().unwrap()[0], "the name was not found in memory before, so nothing is shown");
+        }
+    }
+    // A sealed node stays sealed over restarts, with the keyfile there and peers that could be asked.
+    restart(&cluster, &ids[..1]);
+    until_sealed(&cluster, &ids);
+
+    // The keyfile is there, and not for everybody to use against an operator's word.
+    let mut nobody = SealClient::new(channel_of_nobody(&cluster, 1));
+    let refused = nobody.unseal(UnsealRequest { credential: None }).await.unwrap_err();
+    assert_eq!(refused.code(), tonic::Code::PermissionDenied, "{refused:?}");
+    assert_eq!(seals(&cluster)[&1]["sealed"], true);
+
+    // A client without a binding learns from a sealed node no more than health says, and nothing from an open one.
+    let status = nobody.seal_status(SealStatusRequest {}).await.unwrap().into_inner();
+    assert_eq!(status, SealStatusResponse { node: 1, sealed: true, ..SealStatusResponse::default() });
+    // Told again, each says that it was sealed already.
+    let again = conclave(&cluster, &["operator", "seal"]);
+    let nodes = again["nodes"].as_array().unwrap();
+    assert_eq!(nodes.iter().map(|node| node["id"].as_u64().unwrap()).collect::<Vec<_>>(), ids, "{again}");
+    assert!(nodes.iter().all(|node| node["was_sealed"] == true && node["error"].is_null()), "{again}");
+
+    // One is not a quorum, but it does not need to be sealed for that.
+    let unsealed = conclave(&cluster, &["operator", "unseal"]);
+    assert!(unsealed["nodes"].as_array().unwrap().iter().all(|node| node["sealed"] == false), "{unsealed}");
+    for id in &ids {
+        reads(&cluster, *id).await;
+    }
+    restart(&cluster, &ids);
+    for id in &ids {
+        reads(&cluster, *id).await;
+    }
+    let mut nobody = SealClient::new(channel_of_nobody(&cluster, 1));
+    let refused = nobody.seal_status(SealStatusRequest {}).await.unwrap_err();
+    assert_eq!(refused.code(), tonic::Code::Unauthenticated, "{refused:?}");
+    let told = nobody.unseal(UnsealRequest { credential: None }).await.unwrap().into_inner();
+    assert_eq!(told, SealStatusResponse::default());
+
+    // Sealed for want of a keyfile, then by an operator: the keyfile alone does not open them any more.
+    for id in &ids {
+        hide_keyfile(&cluster, *id);
+    }
+    restart(&cluster, &ids);
+    until_sealed(&cluster, &ids);
+    conclave(&cluster, &["operator", "seal"]);
+    for id in &ids {
+        show_keyfile(&cluster, *id);
+    }
+    restart(&cluster, &ids);
+    until_sealed(&cluster, &ids);
+    for (id, seal) in seals(&cluster) {
+        assert_eq!(seal["why"], "an operator has sealed the node", "node {id}");
+    }
+    conclave(&cluster, &["operator", "unseal"]);
+    for id in &ids {
+        reads(&cluster, *id).await;
+    }
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn neither_a_node_nor_a_command_leaves_a_core() {
+    let cluster = Cluster::start(1).unwrap();
+    let leaves_none = |pid: u32| {
+        let limits = fs::read_to_string(format!("/proc/{pid}/limits"))?;
+        let core = limits.lines().find(|line| line.starts_with("Max core file size")).unwrap_or_default();
+        anyhow::Ok(core.split_ascii_whitespace().skip(4).take(2).eq(["0", "0"]))
+    };
+    assert!(leaves_none(cluster.node(1).unwrap().pid).unwrap());
+    // The command waits for a policy.
+    let mut command = cluster.conclave(["policy", "lint"]).command().stdin(Stdio::piped()).spawn().unwrap();
+    let hardened = until("a command to forbid cores", PATIENCE, || Ok(leaves_none(command.id())?.then_some(())));
+    command.kill().unwrap();
+    command.wait().unwrap();
+    hardened.unwrap();
+}
+
+/// Reads without a pause until it is dropped; every answer must be the value.
+pub(crate) struct Reader {
+    stop: Arc<AtomicBool>,
+    reads: Arc<AtomicU64>,
+    task: tokio::task::JoinHandle<()>,
+}
+
+impl Reader {
+    pub(crate) fn start(cluster: &Cluster) -> Self {
+        let client = cluster.client().unwrap();
+        let (stop, reads) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
+        let task = tokio::spawn({
+            let (stop, reads) = (stop.clone(), reads.clone());
+            async move {
+                while !stop.load(Ordering::Relaxed) {
+                    let got = client.get_secret_value(client::GetSecretValue::new(NAME)).await.unwrap();
+                    assert_eq!(got.value.expose_str(), Some(VALUE));
+                    reads.fetch_add(1, Ordering::Relaxed);
+                }
+            }
+        });
+        Self { stop, reads, task }
+    }
+
+    pub(crate) async fn end(self) -> u64 {
+        self.stop.store(true, Ordering::Relaxed);
+        self.task.await.unwrap();
+        self.reads.load(Ordering::Relaxed)
+    }
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn barrier_and_root_rotate_while_leaders_die_and_everything_stays_readable() {
+    let cluster = Cluster::start_with(3, &bulk::SHORT_LOG).unwrap();
+    let ids = cluster.ids().unwrap();
+    cluster.conclave(["secret", "create", NAME]).stdin(VALUE).run().unwrap().success().unwrap();
+    let reader = Reader::start(&cluster);
+    let (mut revision, mut term) = (0, 1);
+    for round in 0..4 {
+        let command = if round % 2 == 0 { "rotate-barrier" } else { "rotate-root" };
+        let leader = cluster.leader(None).await.unwrap();
+        let changing = std::thread::spawn({
+            let program = cluster.conclave(["operator", command, "--output", "json"]);
+            move || program.run().unwrap()
+        });
+        // At whatever step it is.
+        cluster.kill_9(&[leader]).unwrap();
+        let finished = changing.join().unwrap();
+        cluster.restart(leader).unwrap();
+        cluster.settled().await.unwrap();
+        // If the node that was asked has died, the operator asks again.
+        let changed = match finished.code {
+            Some(0) => serde_json::from_str(&finished.stdout).unwrap(),
+            _ => conclave(&cluster, &["operator", command]),
+        };
+        let now = changed["revision"].as_u64().unwrap();
+        assert!(now > revision && now <= revision + 2, "{changed}");
+        assert!(changed["barrier_term"].as_u64().unwrap() >= term + u64::from(round % 2 == 0), "{changed}");
+        (revision, term) = (now, changed["barrier_term"].as_u64().unwrap());
+    }
+    cluster.settled().await.unwrap();
+    assert!(reader.end().await > 0);
+    until("all nodes to have one keyring", PATIENCE, || {
+        let keyrings = cluster.nodes()?.into_iter().map(|node| Ok(fs::read(node.data_dir.join("keyring"))?));
+        let keyrings = keyrings.collect::<anyhow::Result<Vec<_>>>()?;
+        Ok(keyrings.windows(2).all(|pair| pair[0] == pair[1]).then_some(()))
+    })
+    .unwrap();
+    // A node that needs a snapshot gets the newest term, which the checkpoint that is sent does not know of.
+    let leader = cluster.leader(None).await.unwrap();
+    let away = *ids.iter().find(|id| **id != leader).unwrap();
+    cluster.kill_9(&[away]).unwrap();
+    let missed = bulk::last_segment(&cluster, leader).unwrap();
+    bulk::purge(&cluster, leader, away, &missed).await.unwrap();
+    conclave(&cluster, &["operator", "rotate-barrier"]);
+    let log = cluster.node(away).unwrap().log;
+    cluster.restart(away).unwrap();
+    cluster.settled().await.unwrap();
+    until("a snapshot", PATIENCE, || Ok(fs::read_to_string(&log)?.contains("snapshot received").then_some(())))
+        .unwrap();
+    // Data under the new term opens at a start, and all nodes have one state.
+    cluster.conclave(["secret", "create", "seal/two"]).stdin("two").run().unwrap().success().unwrap();
+    conclave(&cluster, &["cluster", "snapshot"]);
+    restart(&cluster, &ids);
+    for id in &ids {
+        reads(&cluster, *id).await;
+    }
+    cluster.common_digest().await.unwrap();
+}

@@ -1,0 +1,322 @@
+//! Each provider that needs no module, from `operator init` on: all nodes restart, and what was written is read.
+
+use std::fs;
+use std::io::{BufRead, BufReader, Write};
+use std::os::unix::fs::PermissionsExt;
+
+use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
+use testkit::process::Finished;
+
+use super::*;
+use crate::support::manual_cluster::ByHand;
+
+/// The least that Argon2id may cost: these tests try passphrases a dozen times.
+const MEMORY: [&str; 2] = ["--passphrase-memory-mib", "64"];
+const PASSPHRASE: &str = "correct horse battery staple";
+const OTHER_PASSPHRASE: &str = "tr0ub4dor and three more";
+
+/// A cluster of three nodes with a secret, made by hand, whose nodes an operator unseals.
+fn attended(arguments: &[&str], lines: &str, unseal: impl Fn(&ByHand, &Value)) -> (ByHand, Value) {
+    let (mut cluster, made) = ByHand::init(arguments, lines);
+    cluster.issue(&[]);
+    // What an operator has to give at each start is no mistake of a configuration.
+    cluster.server(2, &["--check"]).run().unwrap().success().unwrap();
+    let ids = cluster.ids();
+    cluster.start(&ids);
+    cluster.until_sealed(&ids);
+    unseal(&cluster, &made);
+    cluster.join();
+    cluster.create(NAME, VALUE);
+    cluster.restart(&ids);
+    cluster.until_sealed(&ids);
+    (cluster, made)
+}
+
+fn serves(cluster: &ByHand) {
+    for id in cluster.ids() {
+        cluster.reads(id, NAME, VALUE);
+    }
+}
+
+fn refused(finished: &Finished, why: &str) {
+    assert_eq!(finished.code, Some(1), "{finished:?}");
+    let said = format!("{}{}", finished.stdout, finished.stderr);
+    assert!(said.contains(why), "{why}: {finished:?}");
+}
+
+fn provider_ids(list: &Value, kind: &str) -> Vec<String> {
+    let providers = list["providers"].as_array().unwrap().iter().filter(|provider| provider["kind"] == kind);
+    providers.map(|provider| provider["id"].as_str().unwrap().to_owned()).collect()
+}
+
+fn texts(list: &Value) -> Vec<String> {
+    list.as_array().unwrap().iter().map(|text| text.as_str().unwrap().to_owned()).collect()
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn a_keyfile_opens_a_cluster_by_itself_and_only_while_it_is_private() {
+    let (mut cluster, _) = ByHand::init(&["--provider", "keyfile"], "");
+    cluster.issue(&[]);
+    let ids = cluster.ids();
+    cluster.start(&ids);
+    cluster.join();
+    cluster.create(NAME, VALUE);
+    cluster.restart(&ids);
+    serves(&cluster);
+
+    let keyfile = cluster.node_dir(3).join("root.keyfile");
+    let mode = |mode| fs::set_permissions(&keyfile, fs::Permissions::from_mode(mode)).unwrap();
+    cluster.kill(3);
+    mode(0o644);
+    for more in [&["--check"][..], &[]] {
+        refused(&cluster.server(3, more).run().unwrap(), "has mode 0644");
+    }
+    mode(0o600);
+    cluster.restart(&[3]);
+    serves(&cluster);
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn a_passphrase_opens_a_cluster_and_another_one_takes_its_place() {
+    let arguments = [&["--provider", "passphrase"][..], &MEMORY].concat();
+    let unseal = |cluster: &ByHand, _: &Value| {
+        cluster.unseal("--with-passphrase", PASSPHRASE).success().unwrap();
+    };
+    let (mut cluster, _) = attended(&arguments, PASSPHRASE, unseal);
+    let ids = cluster.ids();
+    refused(&cluster.unseal("--with-passphrase", OTHER_PASSPHRASE), "wrong passphrase");
+    cluster.until_sealed(&ids);
+    unseal(&cluster, &Value::Null);
+    serves(&cluster);
+
+    let operator = |arguments: &[&str], lines: &[&str]| {
+        let arguments = [&["operator"], arguments, &["--output", "json"]].concat();
+        cluster.conclave(arguments).stdin(lines.join("\n") + "\n").run().unwrap()
+    };
+    let add = [&["provider", "add", "passphrase", "--with-passphrase"][..], &MEMORY].concat();
+    let list = operator(&["provider", "list"], &[]).json().unwrap();
+    let old = provider_ids(&list, "passphrase").remove(0);
+    refused(&operator(&add, &[OTHER_PASSPHRASE, OTHER_PASSPHRASE]), "wrong passphrase");
+    refused(&operator(&add, &[PASSPHRASE, "too short"]), "12 bytes or more");
+    let added = operator(&add, &[PASSPHRASE, OTHER_PASSPHRASE]).json().unwrap();
+    assert_eq!(provider_ids(&added, "passphrase").len(), 2, "{added}");
+
+    // Either opens, wherever its wrap stands.
+    for (passphrase, opens) in [(PASSPHRASE, [true, false]), (OTHER_PASSPHRASE, [false, true])] {
+        let reports = operator(&["provider", "verify", "--with-passphrase"], &[passphrase]).json().unwrap();
+        let told: Vec<bool> =
+            reports["providers"].as_array().unwrap().iter().map(|report| report["opens"] == true).collect();
+        assert_eq!(told, opens, "{reports}");
+    }
+    // Both have to be there, in whatever order.
+    let rotate = ["rotate-root", "--with-passphrase", "--with-passphrase"];
+    refused(&operator(&rotate[..2], &[PASSPHRASE]), "wrong passphrase");
+    operator(&rotate, &[OTHER_PASSPHRASE, PASSPHRASE]).success().unwrap();
+
+    // The old one goes only once one that stays was shown to open.
+    let remove = ["provider", "remove", &old, "--with-passphrase"];
+    refused(&operator(&remove, &[PASSPHRASE]), "no provider that would be left was shown to open the root key");
+    operator(&remove, &[OTHER_PASSPHRASE]).success().unwrap();
+    let left = operator(&["provider", "list"], &[]).json().unwrap();
+    let last = provider_ids(&left, "passphrase").remove(0);
+    let remove = ["provider", "remove", &last, "--with-passphrase"];
+    refused(&operator(&remove, &[OTHER_PASSPHRASE]), "is the last provider");
+
+    cluster.restart(&ids);
+    cluster.until_sealed(&ids);
+    refused(&cluster.unseal("--with-passphrase", PASSPHRASE), "wrong passphrase");
+    cluster.unseal("--with-passphrase", OTHER_PASSPHRASE).success().unwrap();
+    serves(&cluster);
+}
+
+/// A share as a forger would write it: set, numbers and checksum right, the share itself not.
+fn forged(share: &str) -> String {
+    const ALPHABET: &[u8; 32] = b"0123456789ABCDEFGHJKMNPQRSTVWXYZ";
+    let digits = share.bytes().skip("CKS".len()).filter(|byte| *byte != b'-');
+    let digits: Vec<u64> =
+        digits.map(|digit| ALPHABET.iter().position(|letter| *letter == digit).unwrap() as u64).collect();
+    let bits = |eight: &[u64]| eight.iter().fold(0, |bits, digit| bits << 5 | digit).to_be_bytes();
+    let mut bytes: Vec<u8> = digits.chunks(8).flat_map(|eight| bits(eight)[3..].to_vec()).collect();
+    let body = bytes.len() - 6;
+    bytes[body - 1] ^= 1;
+    let checksum = Sha256::digest(&bytes[..body]);
+    bytes[body..].copy_from_slice(&checksum[..6]);
+    let text = bytes.chunks(5).flat_map(|five| {
+        let bits = five.iter().fold(0u64, |bits, byte| bits << 8 | u64::from(*byte));
+        (0..8).map(move |place| char::from(ALPHABET[usize::try_from(bits >> (35 - 5 * place) & 31).unwrap()]))
+    });
+    format!("CKS{}", text.collect::<String>())
+}
+
+fn mistyped(share: &str) -> String {
+    let mut text = share.to_owned();
+    let last = if text.pop() == Some('A') { 'B' } else { 'A' };
+    text.push(last);
+    text
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn three_shares_of_five_open_a_cluster_and_wrong_ones_are_named() {
+    let arguments = ["--provider", "shamir", "--shares", "5", "--threshold", "3"];
+    let unseal = |cluster: &ByHand, made: &Value| {
+        let shares = texts(&made["shares"]);
+        cluster.unseal("--with-shares", &(shares[1..4].join("\n") + "\n")).success().unwrap();
+    };
+    let (cluster, made) = attended(&arguments, "", unseal);
+    let (ids, shares) = (cluster.ids(), texts(&made["shares"]));
+    assert_eq!(shares.len(), 5);
+    let give = |shares: &[&str]| cluster.unseal("--with-shares", &(shares.join("\n") + "\n"));
+
+    refused(&give(&[&mistyped(&shares[0])]), "the share is mistyped");
+    refused(&give(&[&forged(&shares[2])]), "share 3 is not the one that was dealt");
+    let (_, stranger) = ByHand::init(&arguments, "");
+    refused(&give(&[&texts(&stranger["shares"])[3]]), "and the keyring has no such set");
+    // None of them has taken the place of a right one, nor used one up.
+    let two = give(&[&shares[2], &shares[0]]);
+    refused(&two, "2 of 3 shares given");
+    cluster.until_sealed(&ids);
+    refused(&give(&[&forged(&shares[4])]), "share 5 is not the one that was dealt");
+    refused(&give(&[&shares[0]]), "share 1 was given already");
+    give(&[&shares[4]]).success().unwrap();
+    serves(&cluster);
+
+    // On a node that is not sealed they are named too.
+    let verify = |shares: &[&str]| {
+        let line = ["operator", "provider", "verify", "--with-shares"];
+        cluster.conclave(line).stdin(shares.join("\n") + "\n").run().unwrap()
+    };
+    refused(&verify(&[&shares[0], &shares[1]]), "2 shares are given, and 3 are needed");
+    refused(&verify(&[&shares[0], &mistyped(&shares[1]), &shares[2]]), "share 2: it is mistyped");
+    let forged = forged(&shares[1]);
+    refused(&verify(&[&shares[0], &forged, &shares[2], &shares[3]]), "share 2 is not the one that was dealt");
+    verify(&[&shares[4], &shares[1], &shares[2]]).success().unwrap();
+}
+
+/// `operator rekey` with new shares: they are typed in again as they are shown, from the given one on.
+fn rekey(cluster: &ByHand, with: &str, first_line: &str, typed: std::ops::Range<usize>) -> (Finished, Vec<String>) {
+    let program = cluster.conclave(["operator", "rekey", "--shares", "5", "--threshold", "3", with, "--replaces"]);
+    let list = cluster.conclave(["operator", "provider", "list", "--output", "json"]).run().unwrap().json().unwrap();
+    let old = list["providers"][0]["id"].as_str().unwrap().to_owned();
+    let mut command = program.args([&old]).command();
+    let mut rekey = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let mut input = rekey.stdin.take().unwrap();
+    writeln!(input, "{first_line}").unwrap();
+    let mut lines = BufReader::new(rekey.stdout.take().unwrap()).lines().map(Result::unwrap);
+    let mut shares = Vec::new();
+    for line in lines.by_ref() {
+        shares.extend(line.trim().starts_with("CKS").then(|| line.trim().to_owned()));
+        if shares.len() == 5 {
+            break;
+        }
+    }
+    for share in &shares[typed] {
+        writeln!(input, "{share}").unwrap();
+    }
+    drop(input);
+    let stdout = lines.collect::<Vec<String>>().join("\n");
+    let ended = rekey.wait_with_output().unwrap();
+    let stderr = String::from_utf8_lossy(&ended.stderr).into_owned();
+    (Finished { command: "rekey".to_owned(), code: ended.status.code(), stdout, stderr }, shares)
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn new_shares_take_the_place_of_a_passphrase_once_they_were_typed_in() {
+    let arguments = [&["--provider", "passphrase"][..], &MEMORY].concat();
+    let unseal = |cluster: &ByHand, _: &Value| {
+        cluster.unseal("--with-passphrase", PASSPHRASE).success().unwrap();
+    };
+    let (mut cluster, made) = attended(&arguments, PASSPHRASE, unseal);
+    unseal(&cluster, &made);
+    serves(&cluster);
+    let ids = cluster.ids();
+
+    // Given up in the middle: both are good.
+    let (given_up, first) = rekey(&cluster, "--with-passphrase", PASSPHRASE, 0..2);
+    refused(&given_up, "the new shares were not typed in");
+    let verify = |with: &str, lines: &str| {
+        let line = ["operator", "provider", "verify", with, "--output", "json"];
+        cluster.conclave(line).stdin(lines).run().unwrap().json().unwrap()
+    };
+    assert_eq!(verify("--with-passphrase", PASSPHRASE)["providers"][0]["opens"], true);
+    assert_eq!(verify("--with-shares", &(first[..3].join("\n") + "\n"))["providers"][1]["opens"], true);
+
+    let (done, shares) = rekey(&cluster, "--with-passphrase", PASSPHRASE, 1..4);
+    assert_eq!(done.code, Some(0), "{done:?}");
+    assert_ne!(first, shares);
+    cluster.restart(&ids);
+    cluster.until_sealed(&ids);
+    refused(&cluster.unseal("--with-passphrase", PASSPHRASE), "the keyring has no provider for this passphrase");
+    cluster.unseal("--with-shares", &(shares[2..].join("\n") + "\n")).success().unwrap();
+    serves(&cluster);
+}
+
+/// Migration is to add and to remove, on the cluster as it runs.
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_live_cluster_goes_from_one_provider_to_the_next_and_back() {
+    let cluster = Cluster::start_with(3, &[("CONCLAVE_KEYS_PEER_UNSEAL", "false")]).unwrap();
+    let ids = cluster.ids().unwrap();
+    cluster.conclave(["secret", "create", NAME]).stdin(VALUE).run().unwrap().success().unwrap();
+    let operator = |arguments: &[&str], lines: &[&str]| {
+        let arguments = [&["operator"], arguments, &["--output", "json"]].concat();
+        cluster.conclave(arguments).stdin(lines.join("\n") + "\n").run().unwrap()
+    };
+    let id_of = |kind: &str| {
+        let list = operator(&["provider", "list"], &[]).json().unwrap();
+        provider_ids(&list, kind).remove(0)
+    };
+    let keyfile = id_of("keyfile");
+
+    // keyfile -> passphrase
+    let add = [&["provider", "add", "passphrase"][..], &MEMORY].concat();
+    operator(&add, &[PASSPHRASE]).success().unwrap();
+    refused(&operator(&["provider", "remove", &keyfile], &[]), "Give `--with-passphrase`");
+    let mistyped = operator(&["provider", "remove", &keyfile, "--with-passphrase"], &[OTHER_PASSPHRASE]);
+    refused(&mistyped, "wrong passphrase");
+    operator(&["provider", "remove", &keyfile, "--with-passphrase"], &[PASSPHRASE]).success().unwrap();
+    restart(&cluster, &ids);
+    until_sealed(&cluster, &ids);
+    let seal = seals(&cluster).remove(&2).unwrap();
+    assert!(
+        seal["why"].as_str().unwrap().contains("waits for a passphrase: `conclave operator unseal --with-passphrase`"),
+        "{seal}"
+    );
+    operator(&["unseal", "--with-passphrase"], &[PASSPHRASE]).success().unwrap();
+    for id in &ids {
+        reads(&cluster, *id).await;
+    }
+
+    refused(&operator(&["rotate-barrier"], &[]), "Give `--with-passphrase`");
+
+    // passphrase -> shares
+    let add = ["provider", "add", "shamir", "--shares", "3", "--threshold", "2", "--with-passphrase"];
+    let added = operator(&add, &[PASSPHRASE]).json().unwrap();
+    assert_eq!((&added["providers"][1]["shares_needed"], &added["providers"][1]["shares"]), (&json!(2), &json!(3)));
+    let shares = texts(&added["shares"]);
+    let two = [shares[0].as_str(), &shares[2]];
+    operator(&["provider", "remove", &id_of("passphrase"), "--with-shares"], &two).success().unwrap();
+    restart(&cluster, &ids);
+    until_sealed(&cluster, &ids);
+    operator(&["unseal", "--with-shares"], &two).success().unwrap();
+    for id in &ids {
+        reads(&cluster, *id).await;
+    }
+
+    // shares -> the keyfile, which is still beside the configuration
+    operator(&["provider", "add", "keyfile", "--with-shares"], &two).success().unwrap();
+    let reports = operator(&["provider", "verify", "--with-shares"], &two).json().unwrap();
+    assert!(reports["providers"].as_array().unwrap().iter().all(|report| report["opens"] == true), "{reports}");
+    operator(&["provider", "remove", &id_of("shamir")], &[]).success().unwrap();
+    let list = operator(&["provider", "list"], &[]).json().unwrap();
+    assert_eq!((list["providers"].as_array().unwrap().len(), provider_ids(&list, "keyfile")), (1, vec![keyfile]));
+    assert!(list["providers"][0]["added"].is_string(), "{list}");
+    restart(&cluster, &ids);
+    for id in &ids {
+        reads(&cluster, *id).await;
+    }
+}

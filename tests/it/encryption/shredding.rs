@@ -1,0 +1,137 @@
+//! Data that has left the state leaves the disks too: older barrier terms by themselves, the rest on request.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::Path;
+
+use key_service::Keyring;
+use serde_json::Value;
+use testkit::{Canary, Cluster, PATIENCE, until};
+
+use crate::encryption::seal::{NAME, VALUE, conclave, reads, restart};
+
+/// Bytes in which something that was sealed is found again, and nothing else.
+const PROBE_BYTES: usize = 64;
+
+/// Some sealed bytes of a file that were written: of its second half, where no header is.
+fn probe(path: &Path) -> Option<Vec<u8>> {
+    let bytes = fs::read(path).ok()?;
+    // Most of a log is empty.
+    let is_dense =
+        |part: &&[u8]| **part != [0; PROBE_BYTES] && part.iter().collect::<BTreeSet<_>>().len() > PROBE_BYTES / 2;
+    bytes.chunks_exact(PROBE_BYTES).rfind(is_dense).map(<[u8]>::to_vec)
+}
+
+fn files(path: &Path) -> Vec<std::path::PathBuf> {
+    let mut found = Vec::new();
+    for entry in fs::read_dir(path).unwrap() {
+        let entry = entry.unwrap().path();
+        if entry.is_dir() { found.extend(files(&entry)) } else { found.push(entry) }
+    }
+    found
+}
+
+fn shred_status(cluster: &Cluster, key: &str, more: &[&str]) -> Value {
+    conclave(cluster, &[&["key", "shred-status", key], more].concat())
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_compaction_on_request_leaves_no_sealed_byte_of_before_and_silent_nodes_are_named() {
+    let cluster = Cluster::start(3).unwrap();
+    let ids = cluster.ids().unwrap();
+    cluster.conclave(["secret", "create", NAME]).stdin(VALUE).run().unwrap().success().unwrap();
+    let key = conclave(&cluster, &["key", "create"])["KeyMetadata"]["KeyId"].as_str().unwrap().to_owned();
+    conclave(&cluster, &["cluster", "snapshot"]);
+    cluster.settled().await.unwrap();
+
+    let status = shred_status(&cluster, &key, &[]);
+    assert_eq!((&status["gone"], &status["destroyed"]), (&Value::Bool(false), &Value::Null), "{status}");
+    assert_eq!(status["backups"], "not configured");
+    assert_eq!(status["nodes"].as_array().unwrap().len(), 3);
+    let unknown = cluster.conclave(["key", "shred-status", "0a1b2c3d-4e5f-4a6b-8c7d-9e0f1a2b3c4d"]).run().unwrap();
+    assert!(unknown.code == Some(4) && unknown.stderr.contains("does not exist"), "{unknown:?}");
+
+    let probes: Vec<(u64, Vec<Vec<u8>>)> = cluster
+        .nodes()
+        .unwrap()
+        .iter()
+        .map(|node| {
+            let of =
+                |part: &str| files(&node.data_dir.join(part)).iter().filter_map(|path| probe(path)).collect::<Vec<_>>();
+            let (log, state) = (of("log"), of("state"));
+            assert!(!log.is_empty() && !state.is_empty(), "node {} has nothing to search for", node.id);
+            (node.id, [log, state].concat())
+        })
+        .collect();
+    let status = shred_status(&cluster, &key, &["--compact"]);
+    assert_eq!(status["gone"], false, "the key is there: {status}");
+    for (id, probes) in &probes {
+        let scanner = Canary::new(probes.iter().map(|probe| ("a sealed part", probe))).unwrap();
+        let found = scanner.scan([cluster.node(*id).unwrap().data_dir]).unwrap().findings;
+        assert!(found.is_empty(), "node {id} has what it had: {found:?}");
+    }
+    for id in &ids {
+        reads(&cluster, *id).await;
+    }
+    // A node that cannot be asked is no node that has nothing.
+    let leader = cluster.leader(None).await.unwrap();
+    let silent = *ids.iter().find(|id| **id != leader).unwrap();
+    cluster.kill_9(&[silent]).unwrap();
+    let status = shred_status(&cluster, &key, &["--compact"]);
+    let told = status["nodes"].as_array().unwrap().iter().find(|node| node["id"] == silent).unwrap();
+    assert!(told["gone"].is_null() && told["unknown"].as_str().unwrap().contains("does not answer"), "{told}");
+    cluster.restart(silent).unwrap();
+    cluster.settled().await.unwrap();
+    restart(&cluster, &ids);
+    for id in &ids {
+        reads(&cluster, *id).await;
+    }
+    cluster.common_digest().await.unwrap();
+}
+
+fn terms(cluster: &Cluster) -> Vec<Vec<u32>> {
+    let nodes = cluster.nodes().unwrap().into_iter();
+    nodes.map(|node| Keyring::load(&node.data_dir.join("keyring")).unwrap().terms().collect()).collect()
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_barrier_term_is_retired_once_no_node_needs_it_and_not_before() {
+    let at_once = [("CONCLAVE_KEYS_RETIRE_BARRIER_TERMS", "true"), ("CONCLAVE_KEYS_BARRIER_TERM_GRACE_HOURS", "0")];
+    let cluster = Cluster::start_with(3, &at_once).unwrap();
+    let ids = cluster.ids().unwrap();
+    cluster.conclave(["secret", "create", NAME]).stdin(VALUE).run().unwrap().success().unwrap();
+    let key = conclave(&cluster, &["key", "create"])["KeyMetadata"]["KeyId"].as_str().unwrap().to_owned();
+    conclave(&cluster, &["cluster", "snapshot"]);
+    let leader = cluster.leader(None).await.unwrap();
+    let away = *ids.iter().find(|id| **id != leader).unwrap();
+    cluster.kill_9(&[away]).unwrap();
+    conclave(&cluster, &["operator", "rotate-barrier"]);
+    // A term that an absent node may need to start is not retired.
+    cluster.conclave(["secret", "create", "shred/after"]).stdin("after").run().unwrap().success().unwrap();
+    assert!(terms(&cluster).iter().all(|terms| terms[0] == 1));
+    cluster.restart(away).unwrap();
+    until("the first term to be retired", 4 * PATIENCE, || {
+        Ok(terms(&cluster).iter().all(|terms| *terms == [2]).then_some(()))
+    })
+    .unwrap();
+
+    // Every start opens log, checkpoint and keys with the second term alone.
+    restart(&cluster, &ids);
+    for id in &ids {
+        reads(&cluster, *id).await;
+    }
+    let described = conclave(&cluster, &["key", "describe", &key]);
+    assert_eq!(described["KeyMetadata"]["KeyState"], "Enabled");
+    conclave(&cluster, &["operator", "rotate-root"]);
+    conclave(&cluster, &["operator", "rotate-barrier"]);
+    until("the third term on all nodes", PATIENCE, || {
+        Ok(terms(&cluster).iter().all(|terms| terms.last() == Some(&3)).then_some(()))
+    })
+    .unwrap();
+    for id in &ids {
+        reads(&cluster, *id).await;
+    }
+    cluster.common_digest().await.unwrap();
+}

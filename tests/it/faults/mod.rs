@@ -1,0 +1,10 @@
+//! Durability and availability during crashes, network partitions and disk failures.
+
+mod catch_up;
+mod crash;
+pub(crate) mod disk_full;
+mod durability;
+pub(crate) mod fsync;
+mod partition;
+mod quorum_loss;
+pub(crate) mod stale_data_dir;

@@ -1,0 +1,21 @@
+//! Requests within the limits on their size cannot make a node do unlimited work.
+
+use client::CreateSecret;
+use testkit::Cluster;
+use types::limits;
+
+use crate::limits::connections::{console_address, post_form, sign_in};
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test]
+async fn review_of_many_lines_has_a_small_page() {
+    let cluster = Cluster::start(1).unwrap();
+    cluster.client().unwrap().create_secret(CreateSecret::new("edited").secret_string("old")).await.unwrap();
+    let (address, cookie) = (console_address(&cluster), sign_in(&cluster).await);
+    for (lines, expected) in [(limits::SECRET_VALUE_BYTES, "lines 1-65536"), (520_000, "the limit is 65536")] {
+        let form = format!("do=review&token=token&text={}", "\n".repeat(lines));
+        let page = post_form(address, "/us-east-1/secret?name=edited&tab=value", &cookie, &form).await;
+        assert!(page.len() < 1 << 20, "{} bytes for {lines} lines", page.len());
+        assert!(page.contains(expected), "{}", page.replace("\n\n", ""));
+    }
+}

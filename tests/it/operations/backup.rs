@@ -1,0 +1,303 @@
+//! A backup has every write that was acknowledged before it began, and shows nothing of it without the keyfile.
+//! Whatever is killed meanwhile, a file under a final name is whole.
+
+use std::fs::{self, File};
+use std::io::BufReader;
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use anyhow::Result;
+use key_service::{Keyfile, RootKeyProvider};
+use serde_json::{Value, json};
+use state::State;
+use storage::backup::BackupReader;
+use tempfile::TempDir;
+use testkit::s3_server::{BUCKET, PROFILE};
+use testkit::{Canary, Cluster, PATIENCE, Program, StoreServer, requests, until};
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::task::JoinSet;
+use types::SecretArn;
+use uuid::Uuid;
+
+use crate::docs::follow;
+use crate::support::bulk;
+
+/// Kills of the command, and as many of a node; `CONCLAVE_TEST_BACKUP_KILLS` makes them more.
+const KILLS: u32 = 3;
+/// Large secrets, so that a backup takes a while; and so many that a store gets one in several parts.
+const LARGE: usize = 100;
+const LARGE_FOR_PARTS: usize = 350;
+/// A part of all names, and so of all ARNs; and one of all values.
+const NAME: &str = "canary-of-all-names";
+const VALUE: &str = "canary-of-all-values";
+/// The page whose steps are followed, and the file in them.
+const GUIDE: &str = "deploy/backups.md";
+const BACKUP_OF_GUIDE: &str = "conclave-7f0c1c9e-e1-i48211907.backup";
+/// Time for one write.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(15);
+/// Pause of a client whose write failed.
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// Clients that create secrets, one at each node, and the secrets that were acknowledged.
+struct Writers {
+    acknowledged: Arc<Mutex<Vec<SecretArn>>>,
+    /// The tasks, which end with this value.
+    _clients: JoinSet<()>,
+}
+
+impl Writers {
+    fn start(cluster: &Cluster) -> Result<Self> {
+        let (acknowledged, mut clients) = (Arc::<Mutex<Vec<SecretArn>>>::default(), JoinSet::<()>::new());
+        for id in cluster.ids()? {
+            let (mut node, acknowledged) = (cluster.secrets(id)?, acknowledged.clone());
+            clients.spawn(async move {
+                loop {
+                    let token = Uuid::new_v4().to_string();
+                    let request =
+                        requests::create_secret(&format!("{NAME}/{token}"), &token, &format!("{VALUE}{token}"));
+                    match tokio::time::timeout(WRITE_TIMEOUT, node.create_secret(request)).await {
+                        Ok(Ok(answer)) => {
+                            acknowledged.lock().unwrap().push(SecretArn::from_stored(&answer.get_ref().arn));
+                        }
+                        _ => tokio::time::sleep(PAUSE).await,
+                    }
+                }
+            });
+        }
+        Ok(Self { acknowledged, _clients: clients })
+    }
+
+    /// The secrets that were acknowledged until now; there are more than at the last look.
+    fn acknowledged(&self, last: usize) -> Result<Vec<SecretArn>> {
+        until("acknowledged writes", PATIENCE, || {
+            let acknowledged = self.acknowledged.lock().unwrap();
+            Ok((acknowledged.len() > last).then(|| acknowledged.clone()))
+        })
+    }
+}
+
+fn keyfile(cluster: &Cluster) -> PathBuf {
+    cluster.dir().join("nodes/1/root.keyfile")
+}
+
+/// A command that makes a backup.
+fn create(cluster: &Cluster, place: &Path) -> Program {
+    cluster.conclave(["backup", "create", "--output", "json", "--to"]).args([place])
+}
+
+/// The state in a backup, opened with nothing but the keyfile.
+fn state_in(backup: &Path, keyfile: &Path) -> Result<State> {
+    let backup = BackupReader::begin(BufReader::new(File::open(backup)?))?;
+    let keyfile = Keyfile::open(keyfile)?;
+    let barrier = Arc::new(backup.header().keyring.unseal(&[&keyfile as &dyn RootKeyProvider])?.barrier);
+    Ok(backup.receive(&barrier)?.state)
+}
+
+/// The files in a directory with that end of their names.
+pub(crate) fn files(directory: &Path, end: &str) -> Result<Vec<PathBuf>> {
+    let files = fs::read_dir(directory)?.map(|entry| Ok(entry?.path())).collect::<Result<Vec<_>>>()?;
+    Ok(files.into_iter().filter(|path| path.extension().is_some_and(|extension| extension == end)).collect())
+}
+
+/// Opens every file with a final name as an operator would.
+fn check_all(cluster: &Cluster, place: &Path) -> Result<usize> {
+    let backups = files(place, "backup")?;
+    for backup in &backups {
+        let check = cluster.conclave(["backup", "check", "--keyfile"]).args([&keyfile(cluster), backup]);
+        let said = check.run()?.success()?;
+        assert!(said.contains("digest right"), "{said}");
+    }
+    Ok(backups.len())
+}
+
+/// Kills the command, or a node, some time after a backup was begun.
+async fn cut_off(cluster: &Cluster, place: &Path, victim: Option<u64>, after: Duration) -> Result<()> {
+    let mut command = create(cluster, place).command();
+    let mut command = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
+    // The sleep waits for nothing: it is the time at which the crash strikes.
+    tokio::time::sleep(after).await;
+    match victim {
+        Some(id) => {
+            cluster.kill_9(&[id])?;
+            cluster.restart(id)?;
+        }
+        None => command.kill()?,
+    }
+    until("the end of a backup", PATIENCE, || Ok(command.try_wait()?))?;
+    Ok(())
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn backups_have_all_acknowledged_writes_and_are_whole_whatever_is_killed() {
+    let kills = std::env::var("CONCLAVE_TEST_BACKUP_KILLS").map_or(KILLS, |kills| kills.parse().unwrap());
+    let cluster = Cluster::start(3).unwrap();
+    let place = TempDir::new().unwrap();
+    bulk::write(&cluster, LARGE, None).await.unwrap();
+    let writers = Writers::start(&cluster).unwrap();
+
+    let (mut last, mut took) = (0, Duration::ZERO);
+    let ids = cluster.ids().unwrap();
+    for round in 0..=kills {
+        let acknowledged = writers.acknowledged(last).unwrap();
+        last = acknowledged.len();
+        let began = Instant::now();
+        let made = create(&cluster, place.path()).run().unwrap().json().unwrap();
+        took = took.max(began.elapsed());
+        let backup = place.path().join(made["name"].as_str().unwrap());
+        let state = state_in(&backup, &keyfile(&cluster)).unwrap();
+        let missing = acknowledged.iter().filter(|arn| state.secret_by_arn(arn).is_none()).count();
+        assert_eq!(missing, 0, "of {last}, in {made}");
+        assert_eq!(made["secrets"], state.secret_count());
+        // Of what was cut off before nothing is left.
+        assert!(files(place.path(), "part").unwrap().is_empty());
+
+        if round < kills {
+            cut_off(&cluster, place.path(), None, took.mul_f64(fastrand::f64())).await.unwrap();
+            cut_off(&cluster, place.path(), fastrand::choice(ids.iter().copied()), took.mul_f64(fastrand::f64()))
+                .await
+                .unwrap();
+            cluster.settled().await.unwrap();
+            assert!(check_all(&cluster, place.path()).unwrap() > usize::try_from(round).unwrap());
+        }
+    }
+
+    let digits = fs::read(keyfile(&cluster)).unwrap().trim_ascii().to_vec();
+    let key = hex::decode(&digits).unwrap();
+    let needles =
+        [("name", NAME.into()), ("value", VALUE.into()), ("ARN", "arn:aws:secretsmanager".into()), ("digits", digits)];
+    let scan = Canary::new(needles.into_iter().chain([("key", key)])).unwrap().scan([place.path()]).unwrap();
+    assert!(scan.bytes > (LARGE * bulk::VALUE_BYTES) as u64 && scan.findings.is_empty(), "{scan:?}");
+}
+
+/// Waits until the schedule has made a backup, or has failed to.
+fn turn(cluster: &Cluster, has_failed: bool) -> Result<Value> {
+    until("a scheduled backup", PATIENCE, || {
+        let told = cluster.conclave(["backup", "schedule", "show", "--output", "json"]).run()?.json()?;
+        let member = if has_failed { "failure" } else { "last" };
+        Ok((!told[member].is_null()).then_some(told))
+    })
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_schedule_puts_backups_into_a_directory_of_the_nodes() {
+    let cluster = Cluster::start(3).unwrap();
+    let place = TempDir::new().unwrap();
+    cluster.conclave(["secret", "create", "payroll"]).stdin("value").run().unwrap().success().unwrap();
+    let set = ["backup", "schedule", "set", "--every", "1h", "--keep", "1d", "--to"];
+    cluster.conclave(set).args([place.path()]).run().unwrap().success().unwrap();
+    let told = turn(&cluster, false).unwrap();
+    assert_eq!((&told["last"]["secrets"], &told["overdue"]), (&json!(1), &json!(false)), "{told}");
+    assert_eq!(check_all(&cluster, place.path()).unwrap(), 1);
+    let listed = cluster.conclave(["backup", "list", "--output", "json"]).run().unwrap().json().unwrap();
+    assert_eq!(listed["backups"][0]["name"], told["last"]["name"]);
+    let status = cluster.conclave(["cluster", "status"]).run().unwrap().success().unwrap();
+    assert!(status.contains("backups: "), "{status}");
+
+    // The steps of the guide. The keyfile opens the file with the old keyring, and with the new one.
+    let elsewhere = TempDir::new().unwrap();
+    let (directory, keyfile) = (elsewhere.path().display().to_string(), keyfile(&cluster).display().to_string());
+    let path = format!("{}:/usr/bin:/bin", cluster.provision().binary().parent().unwrap().display());
+    let bash = || cluster.program("/bin/bash").in_directory(cluster.dir()).envs([("PATH", &path)]);
+    let adapt = |command: &str| {
+        let shown = [("/mnt/backup", &*directory), (BACKUP_OF_GUIDE, "*.backup"), ("root.keyfile", &*keyfile)];
+        shown.into_iter().fold(command.to_owned(), |text, (shown, real)| text.replace(shown, real))
+    };
+    follow(GUIDE, &["Make a backup now", "Check a backup"], bash(), adapt);
+    cluster.conclave(["operator", "rotate-root"]).run().unwrap().success().unwrap();
+    follow(GUIDE, &["Check a backup", "After a change of keys"], bash(), adapt);
+    assert_eq!(check_all(&cluster, elsewhere.path()).unwrap(), 1);
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn stores_get_backups_from_commands_and_from_the_schedule() {
+    let (cluster, store) = (Cluster::start(3).unwrap(), StoreServer::start().await.unwrap());
+    bulk::write(&cluster, LARGE_FOR_PARTS, None).await.unwrap();
+    let place = format!("s3://{BUCKET}/prod");
+    let with_store = |arguments: &[&str]| {
+        let command = cluster.conclave(arguments).args(["--s3-profile", PROFILE, "--output", "json"]);
+        command.envs([("AWS_CONFIG_FILE", store.aws_config())]).run().unwrap().json().unwrap()
+    };
+    let made = with_store(&["backup", "create", "--to", &place]);
+    let (name, keyfile) = (made["name"].as_str().unwrap(), keyfile(&cluster).display().to_string());
+    let checked = with_store(&["backup", "check", &format!("{place}/{name}"), "--keyfile", &keyfile]);
+    assert_eq!((&checked["bytes"], &checked["secrets"]), (&made["bytes"], &json!(LARGE_FOR_PARTS)));
+    assert_eq!(with_store(&["backup", "list", &place])["backups"][0]["name"], name);
+
+    let (endpoint, ca) = (store.endpoint(), store.ca_file().display().to_string());
+    let set = || {
+        let times = ["backup", "schedule", "set", "--every", "1h", "--credentials-secret", "ops/s3", "--to", &place];
+        let set = cluster.conclave(times).args(["--endpoint-url", &endpoint, "--s3-ca", &ca]);
+        set.run().unwrap().success().unwrap();
+    };
+    let wrong = json!({ "access_key_id": "AKIAOFNOBODY", "secret_access_key": "wrong" }).to_string();
+    cluster.conclave(["secret", "create", "ops/s3"]).stdin(wrong).run().unwrap().success().unwrap();
+    set();
+    let told = turn(&cluster, true).unwrap();
+    assert!(told["last"].is_null(), "{told}");
+    cluster.conclave(["secret", "put", "ops/s3"]).stdin(store.credentials()).run().unwrap().success().unwrap();
+    set();
+    let told = turn(&cluster, false).unwrap();
+    assert_eq!(told["failure"], Value::Null, "{told}");
+    let listed = cluster.conclave(["backup", "list", "--output", "json"]).run().unwrap().json().unwrap();
+    let names = listed["backups"].as_array().unwrap().iter().map(|backup| &backup["name"]);
+    assert_eq!(names.collect::<Vec<_>>(), [&made["name"], &told["last"]["name"]]);
+}
+
+/// Starts an HTTP proxy whose tunnels all lead to the store. Returns its URL and the number of tunnels so far.
+async fn proxy_to(store: &StoreServer) -> Result<(String, Arc<AtomicUsize>)> {
+    let listener = TcpListener::bind("127.0.0.1:0").await?;
+    let (url, tunnels) = (format!("http://{}", listener.local_addr()?), Arc::new(AtomicUsize::new(0)));
+    let (target, count) = (store.endpoint().replace("https://", ""), tunnels.clone());
+    tokio::spawn(async move {
+        while let Ok((client, _)) = listener.accept().await {
+            count.fetch_add(1, Ordering::Relaxed);
+            let target = target.clone();
+            tokio::spawn(async move {
+                let (mut client, mut head) = (tokio::io::BufReader::new(client), String::new());
+                while client.read_line(&mut head).await? > "\r\n".len() {}
+                client.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await?;
+                tokio::io::copy_bidirectional(&mut client, &mut TcpStream::connect(target).await?).await
+            });
+        }
+    });
+    Ok((url, tunnels))
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn versioned_bucket_behind_a_proxy_shows_deleted_backups() {
+    let store = StoreServer::start().await.unwrap();
+    store.enable_versioning().await.unwrap();
+    let (proxy, tunnels) = proxy_to(&store).await.unwrap();
+    let cluster = Cluster::start_with(1, &[("HTTPS_PROXY", &proxy)]).unwrap();
+    let json =
+        |arguments: &[&str]| cluster.conclave(arguments).args(["--output", "json"]).run().unwrap().json().unwrap();
+    cluster.conclave(["secret", "create", "ops/s3"]).stdin(store.credentials()).run().unwrap().success().unwrap();
+    let key = json(&["key", "create"]);
+    let (place, endpoint, ca) =
+        (format!("s3://{BUCKET}/prod"), store.endpoint(), store.ca_file().display().to_string());
+    let set = ["backup", "schedule", "set", "--every", "1h", "--credentials-secret", "ops/s3", "--to", &place];
+    json(&[&set[..], &["--endpoint-url", &endpoint, "--s3-ca", &ca, "--s3-addressing-style", "virtual"]].concat());
+    let shown = turn(&cluster, false).unwrap();
+    assert_eq!(shown["schedule"]["addressing_style"], "virtual");
+    assert_ne!(tunnels.load(Ordering::Relaxed), 0);
+
+    let name = shown["last"]["name"].as_str().unwrap();
+    store.delete(&format!("prod/{name}")).await.unwrap();
+    assert_eq!(json(&["backup", "list"])["backups"][0]["name"], name);
+    let status = json(&["key", "shred-status", key["KeyMetadata"]["KeyId"].as_str().unwrap()]);
+    assert_eq!(status["backups"], "1 of the scheduled ones may have it");
+
+    let before = tunnels.load(Ordering::Relaxed);
+    let check = cluster.conclave(["backup", "check", &format!("{place}/{name}"), "--s3-profile", PROFILE]);
+    let check = check.envs([("AWS_CONFIG_FILE", store.aws_config())]).envs([("HTTPS_PROXY", &proxy)]);
+    check.run().unwrap().success().unwrap();
+    assert!(tunnels.load(Ordering::Relaxed) > before);
+}

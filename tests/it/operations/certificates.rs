@@ -1,0 +1,283 @@
+//! Certificates end, and authorities change, while clients go on.
+
+use std::fs;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::{Duration, SystemTime};
+
+use net::connect::client_channel;
+use net::pki::{CertificateAuthority, PrivateKeyPem};
+use net::tls::client_config;
+use proto::secrets::v1::secrets_client::SecretsClient;
+use rustix::process::Signal;
+use serde_json::Value;
+use testkit::process::{is_alive, signal};
+use testkit::{Cluster, Finished, PATIENCE, http_get, requests, until, until_async};
+use tokio::task::JoinSet;
+use tonic::transport::Channel;
+use uuid::Uuid;
+
+use crate::support::load::read;
+
+/// Certificates last for half a minute.
+const BRIEF: [(&str, &str); 1] = [("CONCLAVE_TLS_CERTIFICATE_LIFETIME_S", "30")];
+/// Renewals that are waited for; `CONCLAVE_TEST_RENEWALS` makes them more.
+const RENEWALS: usize = 12;
+/// Leaders that are killed while both authorities change; `CONCLAVE_TEST_AUTHORITY_KILLS` makes them more.
+const KILLS: usize = 2;
+/// Line of a node that has renewed a certificate.
+const RENEWED: &str = "the node has renewed a certificate";
+/// The first account of a dev cluster.
+const ACCOUNT: &str = "123456789012";
+const NAME: &str = "certificates/read";
+const VALUE: &str = "always the same";
+/// Pause of a reader between two reads.
+const PAUSE: Duration = Duration::from_millis(20);
+/// More days than any certificate lasts that is not an authority's.
+const LONG: u32 = 400;
+
+/// A number from a variable, or the usual one.
+pub(crate) fn count(variable: &str, usual: usize) -> usize {
+    std::env::var(variable).map_or(usual, |count| count.parse().unwrap())
+}
+
+/// Clients that read from some nodes until they are stopped, over connections that stay and over new ones.
+struct Readers {
+    tasks: JoinSet<Vec<String>>,
+    stop: Arc<AtomicBool>,
+    reads: Arc<AtomicU64>,
+}
+
+impl Readers {
+    fn start(cluster: &Cluster, nodes: &[u64]) -> Self {
+        let file = |name| fs::read_to_string(cluster.variable(name).unwrap()).unwrap();
+        let key = PrivateKeyPem::new(file("CONCLAVE_KEY"));
+        let tls = client_config(&file("CONCLAVE_CA"), Some((&file("CONCLAVE_CERT"), &key))).unwrap();
+        let (stop, reads) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
+        let mut tasks = JoinSet::new();
+        for id in nodes {
+            let (address, tls) = (cluster.node(*id).unwrap().client_addr, tls.clone());
+            let (stop, reads) = (stop.clone(), reads.clone());
+            tasks.spawn(async move {
+                let connect = || SecretsClient::new(client_channel(&address, tls.clone()).unwrap());
+                let (mut stays, mut failures) = (connect(), Vec::new());
+                while !stop.load(Ordering::Relaxed) {
+                    for (kind, client) in [("old", &mut stays), ("new", &mut connect())] {
+                        match read(client, NAME, None).await {
+                            Ok(Some((_, value))) if value == VALUE => _ = reads.fetch_add(1, Ordering::Relaxed),
+                            other => failures.push(format!("{address}, {kind} connection: {other:?}")),
+                        }
+                    }
+                    tokio::time::sleep(PAUSE).await;
+                }
+                failures
+            });
+        }
+        Self { tasks, stop, reads }
+    }
+
+    /// Ends the reads, none of which may have failed.
+    async fn stop(mut self) {
+        self.stop.store(true, Ordering::Relaxed);
+        while let Some(failures) = self.tasks.join_next().await {
+            assert_eq!(failures.unwrap(), Vec::<String>::new());
+        }
+        assert!(self.reads.load(Ordering::Relaxed) > 0);
+    }
+}
+
+async fn write_secret(cluster: &Cluster) {
+    let request = requests::create_secret(NAME, &Uuid::new_v4().to_string(), VALUE);
+    cluster.secrets(1).unwrap().create_secret(request).await.unwrap();
+}
+
+fn run(cluster: &Cluster, line: &[&str]) -> Finished {
+    cluster.conclave(["cluster"]).args(line).run().unwrap()
+}
+
+fn certificates(cluster: &Cluster) -> Value {
+    run(cluster, &["certificates", "--output", "json"]).json().unwrap()
+}
+
+/// Waits until the nodes have told of two certificates each, which they renew themselves.
+async fn until_all_renew_themselves(cluster: &Cluster) {
+    let count = 2 * cluster.ids().unwrap().len();
+    until_async("all nodes to renew their certificates", PATIENCE, async || {
+        let told = certificates(cluster);
+        let told = told["certificates"].as_array().unwrap();
+        Ok((told.iter().filter(|told| told["renews"].is_string()).count() == count).then_some(()))
+    })
+    .await
+    .unwrap();
+}
+
+/// Renewals since the start of the cluster.
+fn renewals(cluster: &Cluster) -> usize {
+    let logs = cluster.nodes().unwrap().into_iter().map(|node| fs::read_to_string(node.log).unwrap_or_default());
+    logs.map(|log| log.matches(RENEWED).count()).sum()
+}
+
+/// The present authority of a role: its number, whether the one before it counts too, and the nodes that it waits for.
+fn authority(cluster: &Cluster, role: &str) -> (u64, bool, Vec<u64>) {
+    let told = certificates(cluster);
+    let found = told["authorities"].as_array().unwrap().iter().find(|told| told["authority"] == role).unwrap();
+    let waits_for = found["waits_for"].as_array().unwrap().iter().map(|id| id.as_u64().unwrap()).collect();
+    (found["number"].as_u64().unwrap(), found["former"].is_string(), waits_for)
+}
+
+async fn until_nobody_is_waited_for(cluster: &Cluster) {
+    until_async("certificates of the new authorities everywhere", PATIENCE, async || {
+        let (node, server) = (authority(cluster, "node"), authority(cluster, "server"));
+        Ok((!node.1 && server.2.is_empty()).then_some(()))
+    })
+    .await
+    .unwrap();
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn certificates_and_authorities_are_renewed_without_a_failed_request() {
+    let cluster = Cluster::start_with(3, &BRIEF).unwrap();
+    write_secret(&cluster).await;
+    until_all_renew_themselves(&cluster).await;
+    let pids = || cluster.nodes().unwrap().into_iter().map(|node| node.pid).collect::<Vec<_>>();
+    let (before, ids) = (pids(), cluster.ids().unwrap());
+
+    let readers = Readers::start(&cluster, &ids);
+    let (begun, wanted) = (renewals(&cluster), count("CONCLAVE_TEST_RENEWALS", RENEWALS));
+    let patience = PATIENCE + 30 * Duration::from_secs(wanted.try_into().unwrap());
+    until_async("renewals", patience, async || Ok((renewals(&cluster) >= begun + wanted).then_some(()))).await.unwrap();
+    readers.stop().await;
+    assert_eq!(pids(), before, "no node was restarted");
+
+    // Both authorities change while a follower is away, which the last step waits for.
+    let leader = cluster.leader(None).await.unwrap();
+    let away = *ids.iter().find(|id| **id != leader).unwrap();
+    let others: Vec<u64> = ids.iter().copied().filter(|id| *id != away).collect();
+    cluster.kill_9(&[away]).unwrap();
+    let readers = Readers::start(&cluster, &others);
+    for role in ["node", "server"] {
+        run(&cluster, &["authority", "rotate", role]).success().unwrap();
+        until_async("the others to have new certificates", PATIENCE, async || {
+            Ok((authority(&cluster, role) == (2, true, vec![away])).then_some(()))
+        })
+        .await
+        .unwrap();
+        let refused = run(&cluster, &["authority", "rotate", role, "--drop"]);
+        assert!(refused.code == Some(1) && refused.stderr.contains(&format!("Node {away} has no certificate")));
+    }
+    cluster.restart(away).unwrap();
+    until_nobody_is_waited_for(&cluster).await;
+    run(&cluster, &["authority", "rotate", "server", "--drop"]).success().unwrap();
+    readers.stop().await;
+    assert_eq!(authority(&cluster, "server"), (2, false, Vec::new()));
+
+    // And again while leaders die.
+    for role in ["node", "server"] {
+        run(&cluster, &["authority", "rotate", role]).success().unwrap();
+    }
+    cluster.reload_ca();
+    for _ in 0..count("CONCLAVE_TEST_AUTHORITY_KILLS", KILLS) {
+        let leader = cluster.leader(None).await.unwrap();
+        cluster.kill_9(&[leader]).unwrap();
+        cluster.restart(leader).unwrap();
+        cluster.settled().await.unwrap();
+    }
+    until_nobody_is_waited_for(&cluster).await;
+    assert_eq!((authority(&cluster, "node").0, authority(&cluster, "server").0), (3, 3));
+    let readers = Readers::start(&cluster, &ids);
+    cluster.common_digest().await.unwrap();
+    readers.stop().await;
+}
+
+fn log_of(cluster: &Cluster) -> String {
+    fs::read_to_string(cluster.node(1).unwrap().log).unwrap()
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_bad_file_leaves_the_old_certificate_in_place_and_a_good_one_is_used() {
+    let cluster = Cluster::start(1).unwrap();
+    write_secret(&cluster).await;
+    let node = cluster.node(1).unwrap();
+    let site = CertificateAuthority::create("site", SystemTime::now()).unwrap();
+    let [own, other] = [(), ()].map(|()| site.issue_server(&["127.0.0.1".to_owned()], SystemTime::now()).unwrap());
+    let put = |key: &str| {
+        let tls = cluster.dir().join("nodes/1/tls");
+        fs::write(tls.join("server.pem"), &own.certificate).unwrap();
+        fs::write(tls.join("server.key"), key).unwrap();
+        signal(node.pid, Signal::HUP);
+    };
+    let key = own.key.expose_secret();
+    for (told, bad) in (1..).zip([&key[..key.len() / 2], other.key.expose_secret()]) {
+        put(bad);
+        until("the node to name the file", PATIENCE, || {
+            Ok((log_of(&cluster).matches("a file cannot be used, and the old one is").count() >= told).then_some(()))
+        })
+        .unwrap();
+        until_metrics_have(|| cluster.channel(1).unwrap(), "conclave_tls_reload_failed 1").await;
+        assert!(read(&mut cluster.secrets(1).unwrap(), NAME, None).await.unwrap().is_some());
+    }
+
+    put(key);
+    let file = |name| fs::read_to_string(cluster.variable(name).unwrap()).unwrap();
+    let root = PrivateKeyPem::new(file("CONCLAVE_KEY"));
+    let tls = client_config(site.to_pem().0, Some((&file("CONCLAVE_CERT"), &root))).unwrap();
+    let channel = || client_channel(&node.client_addr, tls.clone()).unwrap();
+    until_async("the new certificate", PATIENCE, async || {
+        Ok(read(&mut SecretsClient::new(channel()), NAME, None).await.ok().flatten())
+    })
+    .await
+    .unwrap();
+    until_metrics_have(channel, "conclave_tls_reload_failed 0").await;
+    assert!(read(&mut cluster.secrets(1).unwrap(), NAME, None).await.is_err(), "another authority has signed it");
+
+    let authority = cluster.dir().join("site.pem");
+    fs::write(&authority, site.to_pem().0).unwrap();
+    until("the certificate to be shown", PATIENCE, || {
+        let shown = cluster.conclave(["cluster", "certificates"]).envs([("CONCLAVE_CA", &authority)]).run()?;
+        Ok(shown.success()?.contains("/nodes/1/tls/server.pem: yours to renew; read again").then_some(()))
+    })
+    .unwrap();
+}
+
+/// Waits for a line of a node's metrics, whose text is made once a second.
+async fn until_metrics_have(connect: impl Fn() -> Channel, line: &str) {
+    let line = format!("\n{line}\n");
+    until_async(&line, PATIENCE, async || Ok(http_get(connect(), "/metrics").await?.1.contains(&line).then_some(())))
+        .await
+        .unwrap();
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cluster_that_was_off_for_longer_than_its_certificates_last_serves_again() {
+    let cluster = Cluster::start(3).unwrap();
+    write_secret(&cluster).await;
+    until_all_renew_themselves(&cluster).await;
+    let nodes = cluster.nodes().unwrap();
+    for node in &nodes {
+        signal(node.pid, Signal::TERM);
+    }
+    for node in &nodes {
+        until("the end of all nodes", PATIENCE, || Ok((!is_alive(node.pid)).then_some(()))).unwrap();
+    }
+
+    let later = cluster.provision().days_ahead(LONG).unwrap();
+    for node in &nodes {
+        cluster.restart_command(node.id).envs(later.clone()).run().unwrap().success().unwrap();
+    }
+    // The operator's own certificate has ended too, and counts by its date.
+    let (operator, renewed) = (cluster.dir().join("operator"), cluster.dir().join("renewed"));
+    let issue = cluster.conclave(["operator", "issue-root", "--account-id", ACCOUNT, "--dir"]).args([&operator]);
+    issue.args(["--out"]).args([&renewed]).envs(later.clone()).run().unwrap().success().unwrap();
+    let own = [("CONCLAVE_CERT", renewed.join("root.pem")), ("CONCLAVE_KEY", renewed.join("root.key"))];
+    for node in &nodes {
+        until(&format!("node {} to serve", node.id), PATIENCE, || {
+            let endpoint = [("CONCLAVE_ENDPOINTS", &node.client_addr)];
+            let get = cluster.conclave(["secret", "get", NAME]).envs(later.clone()).envs(own.clone());
+            Ok((get.envs(endpoint).run()?.stdout.trim_end() == VALUE).then_some(()))
+        })
+        .unwrap();
+    }
+}

@@ -1,0 +1,106 @@
+//! Health and metrics, which ask for no credential.
+
+use std::time::Duration;
+
+use net::{Asked, FetchError, Trust, fetch};
+use testkit::wait::{PATIENCE, until_async};
+use testkit::{Cluster, Strace};
+use tonic_health::pb::HealthCheckRequest;
+use tonic_health::pb::health_check_response::ServingStatus;
+use tonic_health::pb::health_client::HealthClient;
+
+use crate::encryption::seal::{conclave, until_sealed};
+
+async fn get(cluster: &Cluster, address: &str, path: &str) -> Result<String, u16> {
+    let authority = std::fs::read_to_string(cluster.variable("CONCLAVE_CA").unwrap()).unwrap();
+    let address = format!("https://{address}{path}");
+    let (trust, limit) = (Trust::Authorities(&authority), Duration::from_secs(10));
+    let asked = Asked { address: &address, trust, bearer: None, message: None, most: 1 << 20, limit };
+    match fetch(&asked, |_, _| true).await {
+        Ok(text) => Ok(String::from_utf8(text).unwrap()),
+        Err(FetchError::Status(status)) => Err(status.as_u16()),
+        Err(error) => panic!("{address}: {error}"),
+    }
+}
+
+/// The health that a load balancer learns over gRPC.
+async fn grpc_health(cluster: &Cluster, address: &str) -> ServingStatus {
+    let authority = std::fs::read_to_string(cluster.variable("CONCLAVE_CA").unwrap()).unwrap();
+    let without_certificate = net::tls::client_config(&authority, None).unwrap();
+    let channel = net::connect::client_channel(address, without_certificate).unwrap();
+    HealthClient::new(channel).check(HealthCheckRequest::default()).await.unwrap().get_ref().status()
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn metrics_are_on_the_client_port_until_they_have_one_of_their_own() {
+    let cluster = Cluster::start(1).unwrap();
+    let client_port = cluster.nodes().unwrap().remove(0).client_addr;
+    let metrics = get(&cluster, &client_port, "/metrics").await.unwrap();
+    for name in ["conclave_sealed 0", "conclave_barrier_term 1", "conclave_certificate_end_timestamp_seconds{"] {
+        assert!(metrics.contains(&format!("\n{name}")), "{name}: {metrics}");
+    }
+    drop(cluster);
+
+    let free = format!("127.0.0.1:{}", testkit::free_port().unwrap());
+    let cluster = Cluster::start_with(1, &[("CONCLAVE_METRICS_LISTEN", &free)]).unwrap();
+    let client_port = cluster.nodes().unwrap().remove(0).client_addr;
+    assert_eq!(get(&cluster, &client_port, "/metrics").await, Err(404));
+    assert_eq!(get(&cluster, &client_port, "/healthz").await.unwrap(), "ok\nleader\n");
+    assert_eq!(get(&cluster, &client_port, "/readyz").await.unwrap(), "ready\n");
+    assert_eq!(grpc_health(&cluster, &client_port).await, ServingStatus::Serving);
+    assert_eq!(get(&cluster, &free, "/healthz").await, Err(404), "it has metrics and nothing else");
+    assert!(get(&cluster, &free, "/metrics").await.unwrap().contains("\nconclave_sealed 0\n"));
+
+    // A sealed node is a new process with the same ports.
+    conclave(&cluster, &["operator", "seal"]);
+    until_sealed(&cluster, &cluster.ids().unwrap());
+    assert!(get(&cluster, &free, "/metrics").await.unwrap().contains("\nconclave_sealed 1\n"));
+    assert_eq!(grpc_health(&cluster, &client_port).await, ServingStatus::NotServing);
+    assert_eq!(get(&cluster, &client_port, "/metrics").await, Err(404));
+    conclave(&cluster, &["operator", "unseal"]);
+    until_async("the unsealed node's metrics", PATIENCE, async || {
+        Ok(get(&cluster, &free, "/metrics").await.unwrap().contains("\nconclave_sealed 0\n").then_some(()))
+    })
+    .await
+    .unwrap();
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_without_its_audit_trail_is_not_ready() {
+    let cluster = Cluster::start(1).unwrap();
+    let node = cluster.node(1).unwrap();
+    // A dangling link keeps even root from opening or creating the directory.
+    let (trail, aside, target) =
+        (node.data_dir.join("audit"), cluster.dir().join("aside"), cluster.dir().join("target"));
+    cluster.kill_9(&[1]).unwrap();
+    std::fs::rename(&trail, &aside).unwrap();
+    std::os::unix::fs::symlink(&target, &trail).unwrap();
+    let mut restart = cluster.restart_command(1).command().spawn().unwrap();
+    assert_eq!(until_readyz_says(&cluster, |reason| reason.starts_with("cannot record requests")).await, 503);
+    assert_eq!(grpc_health(&cluster, &node.client_addr).await, ServingStatus::NotServing);
+
+    std::fs::rename(&aside, &target).unwrap();
+    assert_eq!(until_readyz_says(&cluster, |reason| reason == "ready\n").await, 200);
+    assert!(restart.wait().unwrap().success());
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn hanging_disk_makes_a_node_unready() {
+    let cluster = Cluster::start(1).unwrap();
+    let (strace, pid) = (cluster.provision().strace().unwrap(), cluster.node(1).unwrap().pid);
+    let hang = Strace::attach(strace, pid, &["fdatasync"], &["-e", "inject=fdatasync:delay_enter=600s"]).unwrap();
+    // The result does not matter, only that the request's audit record waits for the disk.
+    let _response = cluster.signed(1).unwrap().call("ListSecrets", &serde_json::json!({})).await;
+    assert_eq!(until_readyz_says(&cluster, |reason| reason != "ready\n").await, 503);
+    drop(hang);
+    assert_eq!(until_readyz_says(&cluster, |reason| reason == "ready\n").await, 200);
+}
+
+/// Waits for a matching response of node 1 and returns its status.
+async fn until_readyz_says(cluster: &Cluster, matches: impl Fn(&str) -> bool) -> u16 {
+    let look = async || Ok(cluster.get(1, "/readyz").await.ok().filter(|(_, body)| matches(body)));
+    until_async("a response of /readyz", PATIENCE, look).await.unwrap().0.as_u16()
+}

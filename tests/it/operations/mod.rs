@@ -1,0 +1,14 @@
+//! Operator workflows: installation, startup, monitoring, certificates, backup, restore and upgrade.
+
+pub(crate) mod backup;
+mod certificates;
+mod health;
+mod operator_errors;
+mod package;
+mod progress;
+mod prometheus;
+mod released_data;
+pub(crate) mod restore;
+mod secret_recovery;
+mod startup_checks;
+mod upgrade;

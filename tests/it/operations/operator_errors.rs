@@ -1,0 +1,493 @@
+//! Mistakes and damage that an operator meets: each has a clear answer, and nothing is changed.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::net::TcpListener;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Stdio};
+use std::time::SystemTime;
+
+use net::pki::CertificateAuthority;
+use rustix::process::Signal;
+use serde_json::Value;
+use tempfile::TempDir;
+use testkit::process::{Program, signal};
+use testkit::provision::Provision;
+use testkit::{Cluster, Finished, PATIENCE, free_port, until};
+
+use crate::encryption::seal;
+use crate::support::terminal::Terminal;
+
+const OK: Option<i32> = Some(0);
+const REFUSED: Option<i32> = Some(1);
+const USAGE: Option<i32> = Some(2);
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn a_node_is_added_only_when_it_answers_as_that_node() {
+    let cluster = Cluster::start(1).unwrap();
+    let own = TempDir::new().unwrap();
+    let [client, peer] = [free_port().unwrap(), free_port().unwrap()];
+    let config = issue(&cluster, 2, &own.path().join("2"), client, peer);
+    let peer_addr = format!("127.0.0.1:{peer}");
+
+    // Nobody there, and another node there.
+    let dead = add(&cluster, 2, &peer_addr, client);
+    refused_without_a_change(&cluster, &dead, &format!("node 2 does not answer at {peer_addr}"));
+    let first = cluster.node(1).unwrap();
+    let other = add(&cluster, 2, &first.peer_addr, client);
+    refused_without_a_change(&cluster, &other, "node 2 does not answer at");
+    assert!(other.stderr.contains("node 1 does"), "{}", other.stderr);
+    let client_port = add(&cluster, 2, &first.client_addr, client);
+    refused_without_a_change(&cluster, &client_port, "--peer-addr is the port for the other nodes");
+
+    let _server = Server::start(&cluster, &config);
+    until("node 2 to answer clients", PATIENCE, || {
+        let endpoint = [("CONCLAVE_ENDPOINTS", format!("127.0.0.1:{client}"))];
+        let told = cluster.conclave(["operator", "seal-status"]).envs(endpoint).run()?;
+        Ok(told.stdout.contains("node 2 is not sealed").then_some(()))
+    })
+    .unwrap();
+    for (port, why) in
+        [(port(&first.client_addr), "node 1 answers at --client-addr"), (peer, "no certificate for clients")]
+    {
+        refused_without_a_change(&cluster, &add(&cluster, 2, &peer_addr, port), why);
+    }
+    let endpoint = [("CONCLAVE_ENDPOINTS", format!("127.0.0.1:{client}"))];
+    let alone = cluster.conclave(["cluster", "status"]).envs(endpoint).run().unwrap();
+    assert!(alone.code == REFUSED && alone.stderr.contains("node 2 is in no cluster yet"), "{alone:?}");
+    // A script that removes an id that was never added is told so.
+    let removed = cluster.conclave(["cluster", "remove-node", "8"]).run().unwrap().success().unwrap();
+    assert!(removed.starts_with("node 8 was no member; its id can no longer be used\n"), "{removed}");
+
+    for _ in 0..2 {
+        until("node 2 to be added", PATIENCE, || Ok((add(&cluster, 2, &peer_addr, client).code == OK).then_some(())))
+            .unwrap();
+    }
+    assert_eq!(members(&cluster), 2);
+    let elsewhere = add(&cluster, 2, "127.0.0.1:9", client);
+    assert!(elsewhere.code == REFUSED && elsewhere.stderr.contains("at another address"), "{elsewhere:?}");
+    assert!(elsewhere.stderr.contains(&format!("--peer-addr {peer_addr} ")), "{}", elsewhere.stderr);
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn a_node_id_is_issued_once() {
+    let cluster = Cluster::start(1).unwrap();
+    let own = TempDir::new().unwrap();
+    let operator = cluster.dir().join("operator");
+    let run = |out: &str, more: &[&str]| {
+        let out = own.path().join(out);
+        let line = ["operator", "issue-node", "--id", "1", "--host", "127.0.0.1", "--dir"];
+        let program = cluster.conclave(line).args([&operator]).args(["--out"]).args([&out]).args(more);
+        (program.run().unwrap(), out)
+    };
+    let (again, out) = run("again", &[]);
+    assert_eq!(again.code, USAGE, "{again:?}");
+    assert!(again.stderr.contains("given already") && again.stderr.contains("--reissue"), "{}", again.stderr);
+    assert!(!out.exists());
+    let (reissued, out) = run("reissued", &["--reissue", "--install-dir", "/etc/conclave", "--output", "json"]);
+    assert_eq!(reissued.json().unwrap()["tls"], out.join("tls").display().to_string());
+
+    // The operator's keyring is of the first day. The node has a newer one, which nothing may replace.
+    assert_eq!(names_in(&out), BTreeSet::from(["tls".to_owned()]));
+    cluster.conclave(["secret", "create", "s"]).stdin("value").run().unwrap().success().unwrap();
+    for line in [&["operator", "rotate-barrier"][..], &["cluster", "snapshot"]] {
+        cluster.conclave(line).run().unwrap().success().unwrap();
+    }
+    let installed = cluster.dir().join("nodes/1/tls");
+    for name in names_in(&out.join("tls")) {
+        fs::copy(out.join("tls").join(&name), installed.join(&name)).unwrap();
+    }
+    cluster.kill_9(&[1]).unwrap();
+    cluster.restart(1).unwrap();
+    until("the node to serve with its new certificates", PATIENCE, || {
+        let got = cluster.conclave(["secret", "get", "s"]).run()?;
+        Ok((got.stdout.trim_end() == "value").then_some(()))
+    })
+    .unwrap();
+}
+
+fn names_in(dir: &Path) -> BTreeSet<String> {
+    fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect()
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn one_address_is_enough_to_unseal_every_node() {
+    let cluster = Cluster::start(3).unwrap();
+    let ids = cluster.ids().unwrap();
+    cluster.conclave(["secret", "create", seal::NAME]).stdin(seal::VALUE).run().unwrap().success().unwrap();
+    let first = cluster.node(1).unwrap().client_addr;
+    let through_first = |line: &[&str]| cluster.conclave(line).envs([("CONCLAVE_ENDPOINTS", &first)]).run().unwrap();
+    through_first(&["operator", "seal"]).success().unwrap();
+    seal::until_sealed(&cluster, &ids);
+    assert_eq!(through_first(&["operator", "seal-status"]).code, OK);
+    assert_eq!(through_first(&["operator", "seal-status", "--exit-code"]).code, REFUSED);
+
+    // One that cannot be opened is named, and the others are open.
+    seal::hide_keyfile(&cluster, 3);
+    let partly = through_first(&["operator", "unseal"]);
+    assert_eq!(partly.code, REFUSED, "{partly:?}");
+    assert!(partly.stderr.contains("still sealed: node 3 at 127.0.0.1:"), "{}", partly.stderr);
+    assert!(!partly.stderr.contains("node 2"), "{}", partly.stderr);
+    until("the status to show the sealed node", PATIENCE, || {
+        let status = through_first(&["cluster", "status"]);
+        let line =
+            status.stdout.lines().find(|line| line.trim_start().starts_with("3 ")).unwrap_or_default().to_owned();
+        Ok(line.contains("sealed").then_some(()))
+    })
+    .unwrap();
+
+    seal::show_keyfile(&cluster, 3);
+    through_first(&["operator", "unseal"]).success().unwrap();
+    for id in &ids {
+        seal::reads(&cluster, *id).await;
+    }
+    let told = through_first(&["operator", "seal-status", "--output", "json"]).json().unwrap();
+    let told: Vec<u64> = told["nodes"].as_array().unwrap().iter().map(|node| node["id"].as_u64().unwrap()).collect();
+    assert_eq!(told, ids);
+
+    // A node that was removed, and that the environment still names, is not missed.
+    cluster.kill_9(&[3]).unwrap();
+    cluster.conclave(["cluster", "remove-node", "3"]).run().unwrap().success().unwrap();
+    for line in [&["operator", "unseal"][..], &["operator", "seal-status"]] {
+        // Until the other follower knows of it, too.
+        until(&format!("{line:?} to succeed"), PATIENCE, || {
+            Ok((cluster.conclave(line).run()?.code == OK).then_some(()))
+        })
+        .unwrap();
+    }
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn a_node_that_was_removed_is_not_asked_for_the_state_of_the_others() {
+    let cluster = Cluster::start(3).unwrap();
+    let removed = cluster.node(3).unwrap().client_addr;
+    cluster.conclave(["cluster", "remove-node", "3"]).run().unwrap().success().unwrap();
+    let status = |endpoints: &str| {
+        let line = ["cluster", "status", "--output", "json"];
+        cluster.conclave(line).envs([("CONCLAVE_ENDPOINTS", endpoints)]).run().unwrap()
+    };
+    // At once, while it may not know yet.
+    let alone = status(&removed);
+    assert!(alone.code == REFUSED && alone.stderr.contains("was removed from the cluster"), "{alone:?}");
+    let endpoints = format!("{removed},{}", cluster.node(1).unwrap().client_addr);
+    until("the others to answer each other", PATIENCE, || {
+        let others = status(&endpoints).json()?;
+        let of_each =
+            |field: &str| others["nodes"].as_array().unwrap().iter().map(|node| node[field].clone()).collect();
+        let (ids, reachable): (Vec<Value>, Vec<Value>) = (of_each("id"), of_each("reachable"));
+        assert_eq!(ids, [1, 2], "{others}");
+        Ok((reachable == [true, true]).then_some(()))
+    })
+    .unwrap();
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn shares_are_never_on_the_screen() {
+    let cluster = Cluster::start_with(1, &[("CONCLAVE_KEYS_PEER_UNSEAL", "false")]).unwrap();
+    let add = ["operator", "provider", "add", "shamir", "--shares", "3", "--threshold", "2", "--output", "json"];
+    let made = cluster.conclave(add).run().unwrap().json().unwrap();
+    let shares: Vec<&str> = made["shares"].as_array().unwrap().iter().map(|share| share.as_str().unwrap()).collect();
+
+    // Given up in the middle, a change of the shares says which ones count.
+    let mut given_up = Terminal::start(&cluster.conclave(["operator", "rekey", "--shares", "3", "--threshold", "2"]));
+    given_up.shows("Share 1");
+    given_up.interrupt();
+    assert_eq!(given_up.end().0, Some(130));
+    given_up.shows("Both are good");
+
+    let unseal = || {
+        // Where it was just opened it does not serve yet.
+        until("the node to be sealed", PATIENCE, || {
+            Ok((cluster.conclave(["operator", "seal"]).run()?.code == OK).then_some(()))
+        })
+        .unwrap();
+        seal::until_sealed(&cluster, &[1]);
+        let terminal = Terminal::start(&cluster.conclave(["operator", "unseal", "--with-shares"]));
+        terminal.shows("Share 1");
+        assert!(!terminal.echoes());
+        terminal
+    };
+
+    // The others are pasted while the node is busy with the first one.
+    let mut terminal = unseal();
+    cluster.pause(1).unwrap();
+    terminal.types(&format!("{}\n", shares[0]));
+    terminal.shows("): \r\n");
+    terminal.types(&format!("{}\n{}\n", shares[1], shares[2]));
+    cluster.resume(1).unwrap();
+    let (code, left_to_the_shell) = terminal.end();
+    let screen = terminal.screen();
+    assert_eq!((code, left_to_the_shell), (OK, 0), "{screen}");
+    assert!(!screen.contains("CKS"), "{screen}");
+    assert!(screen.contains("Share 2 of 2"), "{screen}");
+    assert!(terminal.echoes(), "the shell would be blind");
+
+    let mut interrupted = unseal();
+    interrupted.interrupt();
+    assert_eq!(interrupted.end().0, Some(130));
+    assert!(interrupted.echoes(), "the shell would be blind");
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn a_person_is_asked_before_the_whole_cluster_is_out() {
+    let cluster = Cluster::start(1).unwrap();
+    let mut asked = Terminal::start(&cluster.conclave(["operator", "seal"]));
+    asked.shows("This seals the whole cluster (nodes: 1)");
+    asked.types("no\n");
+    assert_eq!(asked.end().0, REFUSED);
+    assert_eq!(seal::seals(&cluster)[&1]["sealed"], false);
+    let mut asked = Terminal::start(&cluster.conclave(["operator", "seal"]));
+    asked.shows("Type `seal` to go on");
+    asked.types("seal\n");
+    assert_eq!(asked.end().0, OK, "{}", asked.screen());
+    seal::until_sealed(&cluster, &[1]);
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn what_init_and_issue_node_write_leads_to_the_cluster() {
+    let own = TempDir::with_prefix("conclave operator ").unwrap();
+    let provision = Provision::from_environment().unwrap();
+    let program = |line: &[&str]| Program::new(provision.binary(), own.path()).in_directory(own.path()).args(line);
+    let [client, peer] = [free_port().unwrap().to_string(), free_port().unwrap().to_string()];
+    let init = ["operator", "init", "--dir", "operator", "--account-id", "123456789012", "--region", "eu-west-1"];
+    program(&init).run().unwrap().success().unwrap();
+    let issue = ["operator", "issue-node", "--dir", "operator", "--id", "1", "--host", "127.0.0.1", "--first"];
+    let ports = ["--client-port", &client, "--peer-port", &peer, "--bind", "127.0.0.1", "--out", "node1"];
+    program(&[&issue[..], &ports].concat()).run().unwrap().success().unwrap();
+    let mut server = program(&["server", "--config", "node1/conclave.toml"]).command();
+    let log = fs::File::create(own.path().join("log")).unwrap();
+    let _server = Server(server.stdin(Stdio::null()).stdout(Stdio::null()).stderr(log).spawn().unwrap());
+    let sourced = Program::new("/bin/sh", own.path()).args(["-c", ". \"$0\"; \"$@\""]);
+    let sourced = sourced.args([own.path().join("operator/env"), provision.binary().to_owned()]);
+    let sourced = sourced.args(["secret", "list", "--output", "json"]);
+    until("the first node to serve", PATIENCE, || Ok((sourced.run()?.code == OK).then_some(()))).unwrap();
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn the_process_list_does_not_show_the_root_access_key() {
+    const SECRET: &str = "canary-of-the-root-access-key";
+    let dir = TempDir::new().unwrap();
+    let arguments = ["--nodes", "1", "--access-key-id", "test1", "--secret-access-key", SECRET];
+    let cluster = Cluster::start_in(dir.path(), &arguments).unwrap();
+    assert_eq!(cluster.variable("AWS_SECRET_ACCESS_KEY").unwrap(), SECRET);
+    for pid in [cluster.dev_pid(), cluster.node(1).unwrap().pid] {
+        let arguments = fs::read_to_string(format!("/proc/{pid}/cmdline")).unwrap();
+        assert!(arguments.contains("conclave") && !arguments.contains(SECRET), "{arguments}");
+    }
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn keys_that_others_can_read_are_refused_by_check_and_start() {
+    let cluster = Cluster::start(1).unwrap();
+    let own = TempDir::new().unwrap();
+    let config = issue(&cluster, 2, &own.path().join("2"), free_port().unwrap(), free_port().unwrap());
+    let server = |more: &[&str]| cluster.conclave(["server", "--config"]).args([&config]).args(more).run().unwrap();
+    assert_eq!(server(&["--check"]).code, OK);
+    for key in ["root.keyfile", "tls/node.key", "tls/server.key"] {
+        let path = config.with_file_name(key);
+        fs::set_permissions(&path, fs::Permissions::from_mode(0o644)).unwrap();
+        for refused in [server(&["--check"]), server(&[])] {
+            assert_eq!(refused.code, REFUSED, "{refused:?}");
+            assert!(refused.stderr.contains(&format!("chmod 600 {}", path.display())), "{}", refused.stderr);
+        }
+        fs::set_permissions(&path, fs::Permissions::from_mode(0o600)).unwrap();
+    }
+    fs::remove_file(config.with_file_name("root.keyfile")).unwrap();
+    assert_eq!(server(&["--check"]).code, REFUSED);
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn a_damaged_store_is_named_with_the_way_out() {
+    let mut cluster = Cluster::start(1).unwrap();
+    cluster.conclave(["secret", "create", "s"]).stdin("value").run().unwrap().success().unwrap();
+    cluster.conclave(["cluster", "snapshot"]).run().unwrap().success().unwrap();
+    let node = cluster.node(1).unwrap();
+    assert_eq!(cluster.terminate().unwrap(), OK);
+    let log = fs::read_to_string(&node.log).unwrap();
+    assert!(!log.contains("ERROR"), "an ordinary stop is no error: {log}");
+    let config = cluster.dir().join("nodes/1/conclave.toml");
+    let segment = node.log_segments().unwrap().remove(0);
+    for (file, store) in [(segment, "log"), (node.data_dir.join("state/sled/db"), "state")] {
+        let whole = fs::read(&file).unwrap();
+        // Whatever the beginning of the file is for, it is not this.
+        let damaged: Vec<u8> =
+            whole.iter().enumerate().map(|(at, byte)| if at < 4_096 { !byte } else { *byte }).collect();
+        fs::write(&file, damaged).unwrap();
+        let refused = cluster.conclave(["server", "--config"]).args([&config]).run().unwrap();
+        assert_eq!(refused.code, REFUSED, "{refused:?}");
+        let path = node.data_dir.join(store).display().to_string();
+        for part in [path.as_str(), "is damaged", "conclave server --rejoin", "Replace a node"] {
+            assert!(refused.stderr.contains(part), "{part}: {}", refused.stderr);
+        }
+        fs::write(&file, whole).unwrap();
+    }
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn dev_reports_the_death_of_a_node_that_it_did_not_start() {
+    let cluster = Cluster::start(3).unwrap();
+    let deaths = |count: usize| {
+        until(&format!("{count} reports"), PATIENCE, || {
+            let log = fs::read_to_string(cluster.dir().join("dev.log"))?;
+            Ok((log.matches("node 2 has ended").count() == count).then_some(()))
+        })
+        .unwrap();
+    };
+    cluster.kill_9(&[2]).unwrap();
+    deaths(1);
+    // With its option on either side of the subcommand.
+    let line = ["dev", "restart-node", "2", "--data-dir"];
+    cluster.conclave(line).args([cluster.dir()]).run().unwrap().success().unwrap();
+    cluster.kill_9(&[2]).unwrap();
+    deaths(2);
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn dev_whose_first_start_failed_is_free_to_choose_anew() {
+    let dir = TempDir::new().unwrap();
+    let taken = TcpListener::bind("127.0.0.1:0").unwrap();
+    let port = taken.local_addr().unwrap().port().to_string();
+    assert!(Cluster::start_in(dir.path(), &["--nodes", "1", "--base-port", &port]).is_err());
+    assert!(!dir.path().join("env").exists(), "it was never ready");
+
+    let mut cluster = Cluster::start_in(dir.path(), &["--nodes", "1"]).unwrap();
+    cluster.conclave(["secret", "create", "s"]).stdin("value").run().unwrap().success().unwrap();
+    assert_eq!(cluster.terminate().unwrap(), OK);
+    let environment = cluster.environment().clone();
+
+    // Once it was ready it stays what it is; `env` is written whenever it is.
+    let other = cluster.conclave(["dev", "--access-key-id", "other1", "--secret-access-key", "x", "--data-dir"]);
+    assert_eq!(other.args([dir.path()]).run().unwrap().code, USAGE);
+    let id = cluster.variable("AWS_ACCESS_KEY_ID").unwrap();
+    let other = cluster.conclave(["dev", "--access-key-id", id, "--secret-access-key", "another", "--data-dir"]);
+    let other = other.args([dir.path()]).run().unwrap();
+    assert!(other.code == USAGE && other.stderr.contains("--secret-access-key"), "{other:?}");
+    fs::remove_file(dir.path().join("env")).unwrap();
+    let cluster = Cluster::start_in(dir.path(), &[]).unwrap();
+    assert_eq!(&environment, cluster.environment());
+    assert_eq!(cluster.conclave(["secret", "get", "s"]).run().unwrap().stdout.trim_end(), "value");
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn a_reader_that_has_had_enough_is_no_error() {
+    let cluster = Cluster::start(1).unwrap();
+    for line in [
+        &["completions", "bash"][..],
+        &["cluster", "status"],
+        &["cluster", "status", "--output", "json"],
+        &["secret", "random-password"],
+    ] {
+        let (reader, writer) = std::io::pipe().unwrap();
+        drop(reader);
+        let ended = cluster.conclave(line).command().stdout(writer).stderr(Stdio::piped()).output().unwrap();
+        assert_eq!((ended.status.code(), ended.stderr.as_slice()), (OK, &b""[..]), "{line:?}");
+    }
+}
+
+/// A `conclave server` that a test has started by itself.
+struct Server(Child);
+
+impl Server {
+    fn start(cluster: &Cluster, config: &Path) -> Self {
+        let log = fs::File::create(config.with_file_name("server.log")).unwrap();
+        let mut command = cluster.conclave(["server", "--config"]).args([config]).command();
+        Self(command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(log).spawn().unwrap())
+    }
+}
+
+impl Drop for Server {
+    fn drop(&mut self) {
+        signal(self.0.id(), Signal::KILL);
+        let _reaped = self.0.wait();
+    }
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn node_from_another_ca_is_rejected_with_both_names() {
+    let cluster = Cluster::start(1).unwrap();
+    let (own, operator) = (TempDir::new().unwrap(), cluster.dir().join("operator"));
+    let import = || cluster.conclave(["cluster", "authority", "import", "node", "--dir"]).args([&operator]).run();
+    until("the cluster to have its CA", PATIENCE, || {
+        Ok(import()?.stdout.contains("Nothing was changed").then_some(()))
+    })
+    .unwrap();
+
+    let other = CertificateAuthority::create("other node CA", SystemTime::now()).unwrap();
+    fs::write(operator.join("node-ca.pem"), other.to_pem().0).unwrap();
+    fs::write(operator.join("node-ca.key"), other.to_pem().1.expose_secret()).unwrap();
+    let [client, peer] = [free_port().unwrap(), free_port().unwrap()];
+    let _server = Server::start(&cluster, &issue(&cluster, 2, &own.path().join("2"), client, peer));
+    let added = until("the new node to respond", PATIENCE, || {
+        let added = add(&cluster, 2, &format!("127.0.0.1:{peer}"), client);
+        Ok(added.stderr.contains("other node CA").then_some(added))
+    });
+    for rejected in [added.unwrap(), import().unwrap()] {
+        for part in ["other node CA", "conclave node CA", "authority rotate node"] {
+            refused_without_a_change(&cluster, &rejected, part);
+        }
+    }
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn commands_report_a_missing_quorum() {
+    let cluster = Cluster::start(3).unwrap();
+    let backups = TempDir::new().unwrap();
+    cluster.kill_9(&[2, 3]).unwrap();
+    let status = until("the status to fail", PATIENCE, || {
+        Ok(Some(cluster.conclave(["cluster", "status"]).run()?).filter(|status| status.code == REFUSED))
+    })
+    .unwrap();
+    assert!(status.stdout.contains("no answer"), "{status:?}");
+    let backup = cluster.conclave(["backup", "create", "--to"]).args([backups.path()]).run().unwrap();
+    for failed in [status, backup] {
+        assert!(failed.code == REFUSED && failed.stderr.contains("quorum"), "{failed:?}");
+    }
+}
+
+/// Issues a node of the cluster and answers its configuration.
+fn issue(cluster: &Cluster, id: u64, out: &Path, client: u16, peer: u16) -> PathBuf {
+    let numbers = [id.to_string(), client.to_string(), peer.to_string()];
+    let [id, client, peer] = numbers.each_ref().map(String::as_str);
+    let line = ["operator", "issue-node", "--id", id, "--client-port", client, "--peer-port", peer];
+    let program = cluster.conclave(line).args(["--host", "127.0.0.1", "--bind", "127.0.0.1", "--dir"]);
+    let program = program.args([cluster.dir().join("operator")]).args(["--out"]).args([out]);
+    program.run().unwrap().success().unwrap();
+    out.join("conclave.toml")
+}
+
+fn add(cluster: &Cluster, id: u64, peer_addr: &str, client_port: u16) -> Finished {
+    let (id, client_addr) = (id.to_string(), format!("127.0.0.1:{client_port}"));
+    let line = ["cluster", "add-node", &id, "--peer-addr", peer_addr, "--client-addr", &client_addr];
+    cluster.conclave(line).run().unwrap()
+}
+
+fn refused_without_a_change(cluster: &Cluster, answer: &Finished, why: &str) {
+    assert_eq!(answer.code, REFUSED, "{answer:?}");
+    assert!(answer.stderr.contains(why) && answer.stderr.contains("Nothing was changed"), "{}", answer.stderr);
+    assert_eq!(members(cluster), 1);
+}
+
+fn members(cluster: &Cluster) -> usize {
+    let status = cluster.conclave(["cluster", "status", "--output", "json"]).run().unwrap().json().unwrap();
+    status["nodes"].as_array().unwrap().len()
+}
+
+fn port(address: &str) -> u16 {
+    address.rsplit_once(':').unwrap().1.parse().unwrap()
+}

@@ -1,0 +1,72 @@
+//! The package for Debian: equal programs make equal packages, and a clean Debian takes it, upgrades it under a running
+//! node, and gives it up without the node's data.
+
+use std::env;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use testkit::{Program, Provision, free_ports};
+
+/// The folder of a clean Debian.
+const DEBIAN_VARIABLE: &str = "CONCLAVE_TEST_DEBIAN";
+/// The commands that are run there.
+const LIFE: &str = include_str!("lifecycle.sh");
+
+/// Packs a program into a new folder. The date is that of its sources, in seconds since the epoch.
+fn pack(program: &Path, date: &str, out: &Path) {
+    let xtask = Provision::from_environment().unwrap().beside_binary("xtask").unwrap();
+    let dist =
+        Program::new(xtask, Path::new("/")).args(["dist", "--binary"]).args([program]).args(["--out"]).args([out]);
+    // Compression takes a minute, and these packages stay on this machine.
+    let dist = dist.envs([("SOURCE_DATE_EPOCH", date), ("DPKG_DEB_COMPRESSOR_TYPE", "none")]);
+    dist.run().unwrap().success().unwrap();
+}
+
+/// `.cargo/config.toml` asks rustc for partial RELRO, and the linker for the rest of it.
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn the_programs_table_of_addresses_is_read_only() {
+    let provision = Provision::from_environment().unwrap();
+    let readelf = Program::new("/usr/bin/readelf", Path::new("/")).args(["--program-headers", "--dynamic"]);
+    let headers = readelf.args([provision.binary()]).run().unwrap().success().unwrap();
+    assert!(headers.contains("GNU_RELRO") && headers.contains("BIND_NOW"), "{headers}");
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn equal_programs_make_equal_packages() {
+    let folder = tempfile::tempdir().unwrap();
+    let sums = |name: &str| {
+        let out = folder.path().join(name);
+        // A small program, which also succeeds when it is asked for completions.
+        pack(Path::new("/bin/true"), "1700000000", &out);
+        fs::read_to_string(out.join("SHA256SUMS")).unwrap()
+    };
+    let first = sums("first");
+    assert!(first.lines().count() == 3 && first.contains("+20231114.221320_"), "{first}");
+    assert_eq!(first, sums("second"));
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn a_clean_debian_takes_the_package_and_keeps_the_data_without_it() {
+    let debian = PathBuf::from(env::var_os(DEBIAN_VARIABLE).unwrap());
+    // Beside the original, where devices may be.
+    let folder = tempfile::tempdir_in(debian.parent().unwrap()).unwrap();
+    let root = folder.path().join("root");
+    Program::new("/bin/cp", folder.path()).args(["--archive"]).args([&debian, &root]).run().unwrap().success().unwrap();
+    fs::write(root.join("life.sh"), LIFE).unwrap();
+    let provision = Provision::from_environment().unwrap();
+    for (name, date) in [("first", "1700000000"), ("second", "1700000001")] {
+        pack(provision.binary(), date, &root.join(name));
+    }
+
+    let port = free_ports(2).unwrap();
+    // All that the commands start ends with them.
+    let life = Program::new("/usr/bin/unshare", Path::new("/"))
+        .args(["--pid", "--fork", "--kill-child", "--mount-proc"])
+        .args([format!("--root={}", root.display())])
+        .args(["/bin/sh", "-eux", "/life.sh", &port.to_string(), &(port + 1).to_string()])
+        .envs([("PATH", "/usr/sbin:/usr/bin:/sbin:/bin")]);
+    life.run().unwrap().success().unwrap();
+}

@@ -1,0 +1,143 @@
+//! The files in `deploy/observability` work in a real Prometheus, with the metrics that nodes really have.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use regex::Regex;
+use serde_json::{Value, json};
+use testkit::provision::source_root;
+use testkit::{Cluster, PATIENCE, Program, free_port, until, until_async};
+
+use crate::faults::stale_data_dir::Running;
+
+/// A part of the secret's name, its value and a user's name.
+const CANARY: &str = "canary-of-metrics";
+/// The nodes in `prometheus.yml`.
+const TARGETS: &str = "node1.example.com:7400, node2.example.com:7400, node3.example.com:7400";
+
+fn folder() -> PathBuf {
+    source_root().join("deploy/observability")
+}
+
+fn file(name: &str) -> String {
+    fs::read_to_string(folder().join(name)).unwrap()
+}
+
+/// A program of Prometheus, which runs in that folder.
+fn program(name: &str, folder: &Path) -> Program {
+    let programs = PathBuf::from(std::env::var_os("CONCLAVE_TEST_PROMETHEUS").unwrap());
+    Program::new(programs.join(name), folder).in_directory(folder)
+}
+
+/// The first group of each match.
+fn found(pattern: &str, text: &str) -> BTreeSet<String> {
+    Regex::new(pattern).unwrap().captures_iter(text).map(|found| found[1].to_owned()).collect()
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn each_alert_fires_for_a_node_that_needs_it_and_for_no_other() {
+    let alerts = found(r"- alert: (\w+)", &file("rules.yml"));
+    assert!(!alerts.is_empty());
+    assert_eq!(found(r#"alertname="(\w+)""#, &file("rules-test.yml")), alerts);
+    program("promtool", &folder()).args(["test", "rules", "rules-test.yml"]).run().unwrap().success().unwrap();
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn prometheus_has_data_for_each_query_and_sees_a_node_die() {
+    let home = tempfile::tempdir().unwrap();
+    let sink = format!("{{ path = '{}' }}", home.path().join("audit.json").display());
+    let cluster = Cluster::start_with(3, &[("CONCLAVE_AUDIT_FILE", &sink)]).unwrap();
+    let schedule = cluster.conclave(["backup", "schedule", "set", "--every", "1h", "--to"]).args([home.path()]);
+    schedule.run().unwrap().success().unwrap();
+    let prometheus = Prometheus::start(&cluster, home.path());
+    make_requests(&cluster).await;
+
+    let dashboard: Value = serde_json::from_str(&file("dashboard.json")).unwrap();
+    for title in ["Nodes that serve", "Sealed nodes", "Age of the last backup", "Next certificate ends in"] {
+        let panel = dashboard["panels"].as_array().unwrap().iter().find(|panel| panel["title"] == title).unwrap();
+        assert_eq!(panel["fieldConfig"]["defaults"]["color"]["mode"], "thresholds", "{title}");
+    }
+    let queries = dashboard["panels"].as_array().unwrap().iter().flat_map(|panel| panel["targets"].as_array().unwrap());
+    for query in queries {
+        prometheus.until_there_is(&query["expr"].as_str().unwrap().replace("$__rate_interval", "1m"));
+    }
+    for metric in found(r"(conclave_\w+(\{[^}]*\})?)", &file("rules.yml")) {
+        prometheus.until_there_is(&metric);
+    }
+    let reads = r#"conclave_requests_total{service="secretsmanager",operation="GetSecretValue""#;
+    for counted in [
+        &format!(r#"sum({reads},code="OK"}}) == 3"#),
+        &format!(r#"sum({reads},code="AccessDeniedException"}}) == 1"#),
+        r#"sum(conclave_requests_total{operation="UnknownOperation"}) == 1"#,
+        "sum(conclave_requests_denied_total) == 1",
+        "sum(conclave_requests_unauthenticated_total) == 1",
+        "sum(conclave_raft_leader) == 1",
+        "min(conclave_secrets) == 1",
+        "min(conclave_disk_sync_duration_seconds_count) > 0",
+        "sum(prometheus_rule_evaluations_total) > 0 and sum(prometheus_rule_evaluation_failures_total) == 0",
+    ] {
+        prometheus.until_there_is(counted);
+    }
+    the_text_is_clean_and_its_page_is_true(&cluster, home.path()).await;
+
+    cluster.kill_9(&[3]).unwrap();
+    prometheus.until_there_is(r#"count(ALERTS{alertname="ConclaveNodeDown"}) == 1"#);
+    prometheus.until_there_is(r#"count(ALERTS{alertname="ConclavePeerUnreachable",peer="3"}) == 2"#);
+}
+
+/// Three reads on node 1, a denied one, one with a wrong signature, and an operation that does not exist.
+async fn make_requests(cluster: &Cluster) {
+    let (root, secret) = (cluster.signed(1).unwrap(), json!({"SecretId": CANARY}));
+    cluster.conclave(["secret", "create", CANARY]).stdin(CANARY).run().unwrap().success().unwrap();
+    root.iam("CreateUser", &[("UserName", CANARY)]).await.unwrap();
+    let key = root.iam("CreateAccessKey", &[("UserName", CANARY)]).await.unwrap();
+    let user = root.with_key(key.element("AccessKeyId").unwrap(), key.element("SecretAccessKey").unwrap());
+    for caller in [&root, &root, &root, &user, &root.with_secret("wrong")] {
+        caller.call("GetSecretValue", &secret).await.unwrap();
+    }
+    root.call(CANARY, &secret).await.unwrap();
+}
+
+async fn the_text_is_clean_and_its_page_is_true(cluster: &Cluster, home: &Path) {
+    // The node may not know of the first backup yet.
+    let text = until_async("the age of a backup", PATIENCE, async || {
+        Ok(Some(cluster.get(1, "/metrics").await?.1).filter(|text| text.contains("backup_age")))
+    });
+    let text = text.await.unwrap();
+    program("promtool", home).args(["check", "metrics"]).stdin(text.clone()).run().unwrap().success().unwrap();
+    assert!(!text.contains(CANARY) && !text.contains("arn:"), "{text}");
+    let first_cells = found(r"(?m)^\| (`[^|]*)\|", &file("README.md")).into_iter().collect::<String>();
+    assert_eq!(found(r"`(\w+)`", &first_cells), found(r"# TYPE conclave_(\w+)", &text));
+}
+
+/// A Prometheus with the shipped configuration, which reads a cluster every two seconds.
+struct Prometheus {
+    promtool: Program,
+    _server: Running,
+}
+
+impl Prometheus {
+    fn start(cluster: &Cluster, home: &Path) -> Self {
+        let address = format!("127.0.0.1:{}", free_port().unwrap());
+        let nodes: Vec<_> = cluster.nodes().unwrap().into_iter().map(|node| node.client_addr).collect();
+        let itself = format!("  - {{job_name: itself, static_configs: [{{targets: ['{address}']}}]}}\n");
+        let config = file("prometheus.yml").replace(TARGETS, &nodes.join(", ")).replace("15s", "2s") + &itself;
+        assert!(!config.contains("example.com"), "{config}");
+        fs::write(home.join("prometheus.yml"), config).unwrap();
+        fs::write(home.join("rules.yml"), file("rules.yml")).unwrap();
+        fs::copy(cluster.variable("CONCLAVE_CA").unwrap(), home.join("client-ca.pem")).unwrap();
+        let server = program("prometheus", home).args(["--config.file=prometheus.yml", "--storage.tsdb.path=data"]);
+        let server = Running::start(&server.args(["--web.listen-address", &address]), home);
+        let promtool = program("promtool", home).args(["query", "instant", &format!("http://{address}")]);
+        Self { promtool, _server: server }
+    }
+
+    /// Waits until a query has a result.
+    fn until_there_is(&self, query: &str) {
+        until(query, PATIENCE, || Ok(self.promtool.clone().args([query]).run()?.stdout.contains("=>").then_some(())))
+            .unwrap();
+    }
+}

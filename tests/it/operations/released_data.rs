@@ -1,0 +1,125 @@
+//! The data that released builds have stored opens in this one, whole, and comes back from a backup.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result};
+use client::{CreateSecret, PutSecretValue, SecretValue};
+use serde_json::Value;
+use testkit::provision::source_root;
+use testkit::{Cluster, Program};
+
+use crate::clients::interop::script;
+use crate::operations::restore::backup;
+use crate::support::restored_node::Restored;
+
+/// The place in the text files of an archive where its directory's path belongs.
+const DIRECTORY: &str = "@DIR@";
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test]
+async fn data_of_release_0_1_opens_whole() {
+    opens_whole(&Release::new("07e8c15")).await;
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test]
+async fn data_of_release_0_2_opens_whole() {
+    opens_whole(&Release::new("02a9ccf")).await;
+}
+
+/// A directory of `golden/released`: a `conclave dev` cluster as the build of that commit left it.
+struct Release {
+    directory: PathBuf,
+    has_level_2: bool,
+}
+
+impl Release {
+    fn new(commit: &str) -> Self {
+        let directory = source_root().join("tests/golden/released").join(commit);
+        let expected: Value = serde_json::from_slice(&fs::read(directory.join("expected.json")).unwrap()).unwrap();
+        Self { directory, has_level_2: expected.get("level2").is_some() }
+    }
+
+    /// Checks that the cluster, or a node restored from it, serves everything in `expected.json`.
+    fn verify(&self, cluster: &Cluster, restored: Option<&Restored<'_>>) {
+        let expected = self.directory.join("expected.json").display().to_string();
+        let python = |name| cluster.python(&[&script(name), &expected]).unwrap();
+        let nodes: Value = serde_json::from_slice(&fs::read(cluster.dir().join("nodes.json")).unwrap()).unwrap();
+        let console = restored.is_none().then(|| nodes[0]["console_addr"].as_str().unwrap());
+        let level_2 = self.has_level_2.then(|| python("read_released_level2.py").args(console));
+        for program in level_2.into_iter().chain([python("read_released.py")]) {
+            let program = match restored {
+                Some(node) => node.finds_this(program),
+                None => program,
+            };
+            program.run().unwrap().success().unwrap();
+        }
+    }
+}
+
+async fn opens_whole(release: &Release) {
+    let temporary = tempfile::tempdir().unwrap();
+    unpack(&release.directory.join("dev-cluster.tar.xz"), temporary.path()).unwrap();
+    let mut cluster = Cluster::start_in(temporary.path(), &[]).unwrap();
+    release.verify(&cluster, None);
+
+    // The cluster accepts writes, and loses nothing in a checkpoint and a restart.
+    let client = cluster.client().unwrap();
+    client.create_secret(CreateSecret::new("new").value(SecretValue::string("1"))).await.unwrap();
+    client.put_secret_value(PutSecretValue::new("new", SecretValue::string("2"))).await.unwrap();
+    client.cluster_checkpoint().await.unwrap();
+    assert_eq!(cluster.terminate().unwrap(), Some(0));
+    drop(cluster);
+    cluster = Cluster::start_in(temporary.path(), &[]).unwrap();
+    release.verify(&cluster, None);
+    let new = cluster.client().unwrap().get_secret_value("new").await.unwrap();
+    assert_eq!(new.value.expose_str(), Some("2"));
+    cluster.common_digest().await.unwrap();
+
+    // Backups restore everything: those taken before and after finalizing, and those that the release itself wrote.
+    let [before, after, released] = [(); 3].map(|()| tempfile::tempdir().unwrap());
+    let keyfile = Restored::new(&cluster).keyfile();
+    let mut backups = vec![(backup(&cluster, before.path()), keyfile.clone())];
+    cluster.conclave(["cluster", "upgrade", "finalize"]).run().unwrap().success().unwrap();
+    backups.push((backup(&cluster, after.path()), keyfile));
+    if release.has_level_2 {
+        release.verify(&cluster, None);
+        cluster.conclave(["audit", "verify"]).run().unwrap().success().unwrap();
+        unpack(&release.directory.join("backups.tar.xz"), released.path()).unwrap();
+        backups.push((released.path().to_owned(), released.path().join("root.keyfile")));
+    }
+    assert_eq!(cluster.terminate().unwrap(), Some(0));
+    for (backup, keyfile) in backups {
+        let mut node = Restored::new(&cluster);
+        node.restore(&backup, &keyfile).run().unwrap().success().unwrap();
+        node.start();
+        release.verify(&cluster, Some(&node));
+    }
+}
+
+/// Unpacks an archive to `directory`, whose path its text files then name.
+fn unpack(archive: &Path, directory: &Path) -> Result<()> {
+    let home = tempfile::tempdir()?;
+    let unpack = "import sys, tarfile; tarfile.open(sys.argv[1], 'r:xz').extractall(sys.argv[2])";
+    let python = testkit::provision::Provision::from_environment()?.python()?.to_owned();
+    Program::new(python, home.path()).args(["-c", unpack]).args([archive, directory]).run()?.success()?;
+    name_directory(directory, &directory.display().to_string())
+}
+
+fn name_directory(folder: &Path, name: &str) -> Result<()> {
+    for entry in fs::read_dir(folder)? {
+        let path = entry?.path();
+        if path.is_dir() {
+            name_directory(&path, name)?;
+            continue;
+        }
+        let is_text = path.extension().is_some_and(|extension| extension == "toml" || extension == "json")
+            || path.file_name().is_some_and(|file| file == "env");
+        if is_text {
+            let text = fs::read_to_string(&path).with_context(|| format!("cannot read {}", path.display()))?;
+            fs::write(&path, text.replace(DIRECTORY, name))?;
+        }
+    }
+    Ok(())
+}

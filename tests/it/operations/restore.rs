@@ -1,0 +1,351 @@
+//! A cluster comes back from a backup with its secrets and clients, and without what has ended.
+
+use std::fs;
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+use std::time::Duration;
+
+use jiff::Timestamp;
+use serde_json::Value;
+use tempfile::TempDir;
+use testkit::s3_server::{BUCKET, PROFILE};
+use testkit::{Cluster, PATIENCE, SignedClient, StoreServer, until};
+
+use crate::faults::stale_data_dir::{Running, server};
+use crate::operations::backup::files;
+use crate::operations::certificates::count;
+use crate::support::bulk;
+use crate::support::restored_node::Restored;
+
+/// Users with an access key and a session each; `CONCLAVE_TEST_RESTORED_KEYS` makes them more.
+const USERS: usize = 4;
+/// Restores that are killed; `CONCLAVE_TEST_RESTORE_KILLS` makes them more.
+const KILLS: usize = 3;
+/// A restore that is killed dies before that time.
+const KILLED_MS: u64 = 400;
+/// Large secrets, beside which an increment is small.
+const LARGE: usize = 20;
+/// Least time between two scheduled backups.
+const SHORTEST_INTERVAL: Duration = Duration::from_mins(1);
+const NAME: &str = "restore/db";
+/// The page whose steps are followed.
+const GUIDE: &str = "deploy/backups.md";
+
+/// Credentials of a user, or of a session.
+struct Credentials {
+    id: String,
+    secret: String,
+    token: Option<String>,
+}
+
+impl Credentials {
+    fn client(&self, at: &SignedClient) -> SignedClient {
+        match &self.token {
+            Some(token) => at.in_session(&self.id, &self.secret, token),
+            None => at.with_key(&self.id, &self.secret),
+        }
+    }
+
+    async fn work(&self, at: &SignedClient) -> bool {
+        self.client(at).sts("GetCallerIdentity", &[]).await.unwrap().status.is_success()
+    }
+
+    async fn begin_session(&self, at: &SignedClient) -> Self {
+        let answer = self.client(at).sts("GetSessionToken", &[]).await.unwrap();
+        let member = |name| answer.element(name).unwrap().to_owned();
+        Self { id: member("AccessKeyId"), secret: member("SecretAccessKey"), token: Some(member("SessionToken")) }
+    }
+}
+
+fn user(number: usize) -> String {
+    format!("user-{number}")
+}
+
+async fn make_user(at: &SignedClient, number: usize) -> Credentials {
+    let name = user(number);
+    let made = at.iam("CreateUser", &[("UserName", name.as_str())]).await.unwrap();
+    assert!(made.status.is_success(), "{made:?}");
+    let key = at.iam("CreateAccessKey", &[("UserName", name.as_str())]).await.unwrap();
+    let member = |name| key.element(name).unwrap().to_owned();
+    Credentials { id: member("AccessKeyId"), secret: member("SecretAccessKey"), token: None }
+}
+
+async fn sessions(of: &[Credentials], at: &SignedClient) -> Vec<Credentials> {
+    let mut sessions = Vec::new();
+    for user in of {
+        sessions.push(user.begin_session(at).await);
+    }
+    sessions
+}
+
+/// Makes a backup, and answers the file.
+pub(crate) fn backup(cluster: &Cluster, place: &Path) -> PathBuf {
+    let line = cluster.conclave(["backup", "create", "--output", "json", "--to"]).args([place]);
+    place.join(line.run().unwrap().json().unwrap()["name"].as_str().unwrap())
+}
+
+fn get(node: &Restored<'_>, name: &str) -> String {
+    node.conclave(["secret", "get", name]).run().unwrap().success().unwrap().trim_end().to_owned()
+}
+
+fn status(node: &Restored<'_>) -> Value {
+    node.conclave(["cluster", "status", "--output", "json"]).run().unwrap().json().unwrap()
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cluster_comes_back_and_what_has_ended_stays_ended() {
+    let mut cluster = Cluster::start(3).unwrap();
+    let place = TempDir::with_prefix("conclave-backups-").unwrap();
+    cluster.conclave(["secret", "create", NAME]).stdin("one").run().unwrap().success().unwrap();
+    let (at, mut users) = (cluster.signed(1).unwrap(), Vec::new());
+    for number in 0..count("CONCLAVE_TEST_RESTORED_KEYS", USERS) {
+        users.push(make_user(&at, number).await);
+    }
+    let mut old = sessions(&users, &at).await;
+    let first = backup(&cluster, place.path());
+
+    // The later backup knows of this, and the first one does not.
+    let (ended, kept) = users.split_at(users.len() / 2);
+    for (number, key) in ended.iter().enumerate() {
+        let name = user(number);
+        let members = [("UserName", name.as_str()), ("AccessKeyId", key.id.as_str())];
+        let deleted = at.iam("DeleteAccessKey", &members).await.unwrap();
+        assert!(deleted.status.is_success(), "{deleted:?}");
+    }
+    old.extend(sessions(kept, &at).await);
+    cluster.conclave(["secret", "put", NAME]).stdin("two").run().unwrap().success().unwrap();
+    backup(&cluster, place.path());
+    cluster.terminate().unwrap();
+
+    let mut node = Restored::new(&cluster);
+    refuses_what_does_not_open(&node, &first, place.path());
+    killed_restores_leave_no_node(&node, &first);
+    let told = node.restore(&first, &node.keyfile()).run().unwrap().success().unwrap();
+    assert!(told.contains("they stay ended") && told.contains("To revoke all: --revoke-credentials"), "{told}");
+    node.start();
+
+    assert_eq!(get(&node, NAME), "one");
+    let here = node.signed();
+    for key in ended {
+        assert!(!key.work(&here).await, "a deleted key works again");
+    }
+    for session in &old {
+        assert!(!session.work(&here).await, "a session of the old cluster works");
+    }
+    for user in kept {
+        assert!(user.work(&here).await && user.begin_session(&here).await.work(&here).await);
+    }
+    assert_eq!(status(&node)["held"], true);
+    old_nodes_end(&cluster, &node);
+    node.conclave(["cluster", "resume", "--yes"]).run().unwrap().success().unwrap();
+    node.start();
+    assert_eq!((get(&node, NAME).as_str(), &status(&node)["held"]), ("one", &Value::Bool(false)));
+    drop(node);
+
+    // The steps of the guide take the newest backup.
+    let mut node = Restored::new(&cluster);
+    node.follow(GUIDE, &["Restore the cluster"], place.path());
+    node.start();
+    assert_eq!((get(&node, NAME).as_str(), &status(&node)["held"]), ("two", &Value::Bool(false)));
+}
+
+/// Another keyfile and a file that is cut change nothing.
+fn refuses_what_does_not_open(node: &Restored<'_>, backup: &Path, place: &Path) {
+    let (wrong, cut) = (place.join("wrong.keyfile"), place.join("cut"));
+    let mut options = fs::OpenOptions::new();
+    let mut file = options.write(true).create_new(true).mode(0o600).open(&wrong).unwrap();
+    std::io::Write::write_all(&mut file, &[b'7'; 64]).unwrap();
+    let whole = fs::read(backup).unwrap();
+    fs::write(&cut, &whole[..whole.len() / 2]).unwrap();
+    let right = place.join("right.keyfile");
+    fs::copy(node.keyfile(), &right).unwrap();
+    for (file, keyfile, why) in [(backup, &wrong, "does not open this backup"), (&*cut, &right, "cut short")] {
+        let refused = node.restore(file, keyfile).run().unwrap();
+        assert!(refused.code == Some(1) && refused.stderr.contains(why), "{refused:?}");
+        assert!(node.directories().iter().all(|directory| !directory.exists()));
+    }
+}
+
+/// The files that a killed restore has left are whole, or no node starts with them.
+fn killed_restores_leave_no_node(node: &Restored<'_>, backup: &Path) {
+    for _ in 0..count("CONCLAVE_TEST_RESTORE_KILLS", KILLS) {
+        let mut command = node.restore(backup, &node.keyfile()).command();
+        let mut restore = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+        std::thread::sleep(Duration::from_millis(fastrand::u64(0..KILLED_MS)));
+        restore.kill().unwrap();
+        let was_done = restore.wait().unwrap().success();
+        let check = node.server(&["--check"]).run().unwrap();
+        if check.code == Some(0) {
+            // The node would serve, so the command must not be given again.
+            node.directories().iter().for_each(|directory| fs::remove_dir_all(directory).unwrap());
+        }
+        assert!(check.code == Some(0) || !was_done, "{check:?}");
+    }
+}
+
+/// The nodes of the old cluster end by themselves when they are started, and for good. The restored one goes on.
+fn old_nodes_end(cluster: &Cluster, node: &Restored<'_>) {
+    let before = status(node);
+    let logs = TempDir::with_prefix("conclave-old-").unwrap();
+    for _ in 0..2 {
+        let start = |id: u64| {
+            let log = logs.path().join(id.to_string());
+            fs::create_dir_all(&log).unwrap();
+            Running::start(&server(cluster, id, &[]), &log)
+        };
+        for mut old in cluster.ids().unwrap().into_iter().map(start).collect::<Vec<_>>() {
+            let ended = until("the end of an old node", PATIENCE, || Ok(old.ended())).unwrap();
+            let log = old.log();
+            assert!(!ended.success() && log.contains("the cluster went on without this node (epoch 2"), "{log}");
+        }
+    }
+    let after = status(node);
+    assert_eq!(after["nodes"].as_array().unwrap().len(), 1);
+    assert_eq!(after["nodes"][0]["term"], before["nodes"][0]["term"], "a node of the old cluster has voted");
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_increment_brings_back_what_came_after_its_full_backup() {
+    let mut cluster = Cluster::start(1).unwrap();
+    let place = TempDir::with_prefix("conclave-backups-").unwrap();
+    let run = |line: &[&str], stdin: &str| cluster.conclave(line).stdin(stdin).run().unwrap().success().unwrap();
+    bulk::write(&cluster, LARGE, None).await.unwrap();
+    run(&["secret", "create", NAME], "one");
+    run(&["secret", "create", "restore/gone"], "one");
+    // The next full backup is on a leap day.
+    let schedule = ["backup", "schedule", "set", "--full", "cron(30 2 29 2 ? *)", "--every", "1m", "--to"];
+    cluster.conclave(schedule).args([place.path()]).run().unwrap().success().unwrap();
+    let made = |is_increment: bool| {
+        until("a scheduled backup", SHORTEST_INTERVAL + PATIENCE, || {
+            let mut files = files(place.path(), "backup")?.into_iter();
+            Ok(files.find(|file| file.to_string_lossy().contains("-since-") == is_increment))
+        })
+        .unwrap()
+    };
+    let full = made(false);
+    run(&["secret", "put", NAME], "two");
+    run(&["secret", "delete", "restore/gone", "--force", "--yes"], "");
+    let increment = made(true);
+    let bytes = |file: &Path| fs::metadata(file).unwrap().len();
+    assert!(bytes(&increment) < bytes(&full) / 10);
+
+    let then = Timestamp::now().to_string();
+    run(&["secret", "put", NAME], "three");
+    run(&["secret", "recover", NAME, "--at", &then], "");
+    assert_eq!(run(&["secret", "get", NAME], "").trim_end(), "two");
+    cluster.terminate().unwrap();
+
+    let mut node = Restored::new(&cluster);
+    let check = cluster.conclave(["backup", "check", "--keyfile"]).args([&node.keyfile(), &increment]);
+    let said = check.run().unwrap().success().unwrap();
+    assert!(said.contains(&format!("digest right; {} secrets", LARGE + 1)), "{said}");
+    let aside = place.path().join("aside/full");
+    fs::create_dir(place.path().join("aside")).unwrap();
+    fs::rename(&full, &aside).unwrap();
+    for refused in [check.run().unwrap(), node.restore(place.path(), &node.keyfile()).run().unwrap()] {
+        let needs = format!("needs {} beside it", full.file_name().unwrap().display());
+        assert!(refused.code == Some(1) && refused.stderr.contains(&needs), "{refused:?}");
+    }
+    fs::rename(&aside, place.path().join("renamed")).unwrap();
+    node.restore(place.path(), &node.keyfile()).run().unwrap().success().unwrap();
+    node.start();
+    assert_eq!(get(&node, NAME), "two");
+    assert_eq!(node.conclave(["secret", "get", "restore/gone"]).run().unwrap().code, Some(4));
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_clone_leaves_its_cluster_alone_and_one_secret_comes_back_by_itself() {
+    let cluster = Cluster::start(1).unwrap();
+    let place = TempDir::with_prefix("conclave-backups-").unwrap();
+    let run = |line: &[&str], stdin: &str| {
+        let said = cluster.conclave(line).stdin(stdin).run().unwrap().success().unwrap();
+        said.trim_end().to_owned()
+    };
+    run(&["secret", "create", NAME, "--description", "the main one"], "one");
+    let schedule = ["backup", "schedule", "set", "--every", "1m", "--to"];
+    cluster.conclave(schedule).args([place.path()]).run().unwrap().success().unwrap();
+    let file = until("a scheduled backup", PATIENCE, || Ok(files(place.path(), "backup")?.pop())).unwrap();
+    let then = Timestamp::now().to_string();
+
+    // It was overwritten, and then deleted for good.
+    run(&["secret", "put", NAME], "two");
+    run(&["secret", "recover", NAME, "--at", &then, "--as", "restore/copy"], "");
+    assert_eq!([NAME, "restore/copy"].map(|name| run(&["secret", "get", name], "")), ["two", "one"]);
+    run(&["secret", "recover", NAME, "--at", &then], "");
+    assert_eq!(run(&["secret", "get", NAME], ""), "one");
+    run(&["secret", "delete", NAME, "--force", "--yes"], "");
+    run(&["secret", "recover", NAME, "--at", &then], "");
+    assert_eq!(run(&["secret", "get", NAME], ""), "one");
+    assert!(run(&["secret", "describe", NAME], "").contains("the main one"));
+
+    let mut clone = Restored::new(&cluster);
+    for options in [&[][..], &["--check"]] {
+        let beside = clone.restore(&file, &clone.keyfile()).args(options).run().unwrap();
+        assert!(beside.code == Some(1) && beside.stderr.contains("still serves"), "{beside:?}");
+    }
+    let check = cluster.conclave(["restore", "--check", "--keyfile"]).args([&clone.keyfile(), &file]);
+    let checked = check.run().unwrap().success().unwrap();
+    assert!(checked.contains("blocked") && checked.contains("still serves"), "{checked}");
+    let rehearsed = clone.restore(&file, &clone.keyfile()).args(["--rehearse"]).run().unwrap().success().unwrap();
+    assert!(rehearsed.contains("one was read") && !clone.directories()[0].exists(), "{rehearsed}");
+    clone.restore(&file, &clone.keyfile()).args(["--as-new-cluster"]).run().unwrap().success().unwrap();
+    clone.start();
+    assert_eq!(get(&clone, NAME), "one");
+    let own = cluster.conclave(["cluster", "status", "--output", "json"]).run().unwrap().json().unwrap();
+    assert_ne!(status(&clone)["cluster_id"], own["cluster_id"]);
+    assert_eq!((&status(&clone)["backups"], own["backups"].is_object()), (&Value::Null, true));
+    let refused = clone.signed().sts("GetCallerIdentity", &[]).await.unwrap();
+    assert!(!refused.status.is_success(), "an access key works in the clone");
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn new_provider_triggers_a_backup_that_it_opens() {
+    let cluster = Cluster::start(1).unwrap();
+    let place = TempDir::with_prefix("conclave-backups-").unwrap();
+    let schedule = ["backup", "schedule", "set", "--every", "12h", "--to"];
+    cluster.conclave(schedule).args([place.path()]).run().unwrap().success().unwrap();
+    let show = || cluster.conclave(["backup", "schedule", "show", "--output", "json"]).run()?.json();
+    until("the first backup", PATIENCE, || Ok(show()?["last"].is_object().then_some(()))).unwrap();
+
+    fs::write(place.path().join("emptied.backup"), "").unwrap();
+    let add = cluster.conclave(["operator", "provider", "add", "shamir", "--shares", "3", "--threshold", "2"]);
+    let output = add.run().unwrap().success().unwrap();
+    assert!(output.contains("1 scheduled backups open only with keyfile"), "{output}");
+    let shown = until("a backup with the shares", PATIENCE, || {
+        Ok(Some(show()?).filter(|shown| shown["kept"][1]["opens_with"].to_string().contains("shares")))
+    })
+    .unwrap();
+
+    // Retention and the node's listing both name the unreadable file.
+    assert!(shown["failure"].to_string().contains("retention failed: emptied.backup"), "{shown}");
+    let listed = cluster.conclave(["backup", "list"]).run().unwrap().success().unwrap();
+    assert!(listed.contains("emptied.backup") && listed.contains("unreadable: "), "{listed}");
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn restore_accepts_one_object_and_finds_the_newer_ones() {
+    let (cluster, store) = (Cluster::start(1).unwrap(), StoreServer::start().await.unwrap());
+    let with_store = |arguments: &[&str]| {
+        let command = cluster.conclave(arguments).args(["--s3-profile", PROFILE, "--output", "json"]);
+        command.envs([("AWS_CONFIG_FILE", store.aws_config())]).run().unwrap()
+    };
+    let prefix = format!("s3://{BUCKET}/prod");
+    let create = || with_store(&["backup", "create", "--to", &prefix]).json().unwrap();
+    let older = create();
+    cluster.conclave(["secret", "create", NAME]).stdin("one").run().unwrap().success().unwrap();
+    let newer = create();
+
+    let keyfile = Restored::new(&cluster).keyfile().display().to_string();
+    let check = |from: &str| with_store(&["restore", from, "--keyfile", &keyfile, "--check"]);
+    assert_eq!(check(&prefix).json().unwrap()["index"], newer["log_index"]);
+    let checked = check(&format!("{prefix}/{}", older["name"].as_str().unwrap())).json().unwrap();
+    assert!(checked["index"] == older["log_index"] && checked["ended_since"].is_object(), "{checked}");
+    let missing = check(&format!("{prefix}/missing"));
+    assert!(missing.code == Some(1) && missing.stderr.contains("has no backup"), "{missing:?}");
+}

@@ -1,0 +1,221 @@
+//! A start that cannot go well is refused before anything is written, with the reason and the command that helps, and
+//! `server --check` finds the same.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::os::unix::fs::{MetadataExt, PermissionsExt, chown};
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+
+use http::StatusCode;
+use testkit::process::Finished;
+use testkit::{PATIENCE, until};
+
+use crate::encryption::seal::{NAME, VALUE, get_by};
+use crate::support::manual_cluster::ByHand;
+
+/// A user that is on every system and owns nothing.
+const NOBODY: u32 = 65_534;
+
+/// Every file under a directory with its content and its last change.
+pub(crate) fn files(directory: &Path) -> BTreeMap<PathBuf, (Vec<u8>, i64, i64)> {
+    let mut found = BTreeMap::new();
+    for entry in fs::read_dir(directory).unwrap() {
+        let path = entry.unwrap().path();
+        if path.is_dir() {
+            found.extend(files(&path));
+        } else {
+            let metadata = path.metadata().unwrap();
+            found.insert(path.clone(), (fs::read(&path).unwrap(), metadata.mtime(), metadata.mtime_nsec()));
+        }
+    }
+    found
+}
+
+fn chown_all(directory: &Path, user: u32) {
+    chown(directory, Some(user), Some(user)).unwrap();
+    for entry in fs::read_dir(directory).unwrap() {
+        let path = entry.unwrap().path();
+        if path.is_dir() { chown_all(&path, user) } else { chown(&path, Some(user), Some(user)).unwrap() }
+    }
+}
+
+/// Starts a node and checks its configuration: both must be refused for these reasons, and change nothing.
+fn refused(cluster: &ByHand, id: u64, reasons: &[&str]) {
+    let data = cluster.node_dir(id).join("data");
+    let before = files(&data);
+    for more in [&["--check"][..], &[]] {
+        let finished = cluster.server(id, more).run().unwrap();
+        assert_ne!(finished.code, Some(0), "{finished:?}");
+        assert!(reasons.iter().all(|reason| finished.stderr.contains(reason)), "{reasons:?}: {finished:?}");
+        assert!(!finished.stderr.contains("damaged"), "{finished:?}");
+        assert!(files(&data) == before, "{more:?} has changed the data directory");
+    }
+}
+
+fn cluster_with_a_secret() -> ByHand {
+    let (mut cluster, _) = ByHand::init(&["--provider", "keyfile"], "");
+    cluster.issue(&[]);
+    let ids = cluster.ids();
+    cluster.start(&ids);
+    cluster.join();
+    cluster.create(NAME, VALUE);
+    cluster
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn a_keyring_that_is_older_than_the_data_is_named_and_another_nodes_helps() {
+    let mut cluster = cluster_with_a_secret();
+    let keyring = |id| cluster.node_dir(id).join("data/keyring");
+    let [of_first, of_second] = [1, 2].map(keyring);
+    let old = fs::read(&of_second).unwrap();
+    cluster.conclave(["operator", "rotate-barrier"]).run().unwrap().success().unwrap();
+    // A node that serves a read has applied the rotation before it.
+    for id in [1, 2] {
+        cluster.reads(id, NAME, VALUE);
+    }
+    cluster.conclave(["cluster", "snapshot"]).run().unwrap().success().unwrap();
+    let count = cluster.node_dir(2).join("data/term-count.json");
+    let path = of_second.display().to_string();
+    let reasons = ["this keyring is older than the data", path.as_str(), "Copy `keyring` from another node"];
+    let copy_and_start = |cluster: &mut ByHand| {
+        fs::copy(&of_first, &of_second).unwrap();
+        cluster.start(&[2]);
+        cluster.reads(2, NAME, VALUE);
+    };
+
+    // Data of a version that wrote down less is opened, and not called damaged either.
+    cluster.kill(2);
+    fs::write(&of_second, &old).unwrap();
+    fs::remove_file(&count).unwrap();
+    let tried = cluster.server(2, &[]).run().unwrap();
+    assert!(reasons.iter().all(|reason| tried.stderr.contains(reason)), "{tried:?}");
+    assert!(!tried.stderr.contains("damaged"), "{tried:?}");
+    copy_and_start(&mut cluster);
+
+    until("the checkpoint's term to be written down", PATIENCE, || {
+        Ok(fs::read_to_string(&count)?.contains("\"needed\":2").then_some(()))
+    })
+    .unwrap();
+    cluster.kill(2);
+    fs::write(&of_second, &old).unwrap();
+    refused(&cluster, 2, &reasons);
+    copy_and_start(&mut cluster);
+
+    cluster.kill(2);
+    let data = cluster.node_dir(2).join("data");
+    let (log, aside) = (data.join("log"), cluster.path().join("log-of-2"));
+    fs::rename(&log, &aside).unwrap();
+    refused(&cluster, 2, &["node 2 has had data in", "its log is gone", "conclave server --rejoin"]);
+    fs::rename(&aside, &log).unwrap();
+    let file = cluster.node_dir(2).join("conclave.toml");
+    let text = fs::read_to_string(&file).unwrap();
+    fs::write(&file, text.replacen("id = 2", "id = 9", 1)).unwrap();
+    refused(&cluster, 2, &["belongs to node 2", "conclave server --rejoin"]);
+    fs::write(&file, text).unwrap();
+    cluster.start(&[2]);
+    cluster.reads(2, NAME, VALUE);
+}
+
+/// The program as another user, who may not enter the directories that it lies in.
+fn as_user(cluster: &ByHand, user: u32) -> Finished {
+    let program = cluster.path().join("conclave");
+    let command = cluster.server(2, &["--check"]).command();
+    if !program.exists() {
+        fs::copy(command.get_program(), &program).unwrap();
+        fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).unwrap();
+    }
+    let output = std::process::Command::new(&program).args(command.get_args()).uid(user).gid(user).output().unwrap();
+    let text = |bytes: Vec<u8>| String::from_utf8(bytes).unwrap();
+    let (stdout, stderr) = (text(output.stdout), text(output.stderr));
+    Finished { command: "conclave server".to_owned(), code: output.status.code(), stdout, stderr }
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn a_node_starts_as_the_user_of_its_directory_alone_and_files_of_others_are_named() {
+    let mut cluster = cluster_with_a_secret();
+    cluster.kill(2);
+    let node = cluster.node_dir(2).join("data/node");
+    if !rustix::process::geteuid().is_root() {
+        fs::set_permissions(&node, fs::Permissions::from_mode(0o000)).unwrap();
+        let finished = cluster.server(2, &[]).run().unwrap();
+        assert!(finished.stderr.contains("Permission denied") && finished.stderr.contains("chmod"), "{finished:?}");
+        return;
+    }
+    chown_all(&cluster.node_dir(2), NOBODY);
+    refused(&cluster, 2, &["this is root", "runuser -u nobody -- conclave server --config"]);
+
+    fs::set_permissions(cluster.path(), fs::Permissions::from_mode(0o711)).unwrap();
+    as_user(&cluster, NOBODY).success().unwrap();
+    chown(&node, Some(0), Some(0)).unwrap();
+    let finished = as_user(&cluster, NOBODY);
+    let reasons = ["data/node: Permission denied", "belongs to user root", "chown -R nobody: "];
+    assert!(reasons.iter().all(|reason| finished.stderr.contains(reason)), "{finished:?}");
+    assert!(!finished.stderr.contains("damaged"), "{finished:?}");
+
+    chown_all(&cluster.node_dir(2), 0);
+    cluster.start(&[2]);
+    cluster.reads(2, NAME, VALUE);
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn what_a_start_would_refuse_a_check_refuses_too() {
+    let (mut cluster, _) = ByHand::init(&["--provider", "keyfile"], "");
+    cluster.issue(&[]);
+    let good = cluster.server(2, &["--check"]).run().unwrap().success().unwrap();
+    assert_eq!(good, "good: node 2 can start with this configuration\n");
+    let file = cluster.node_dir(2).join("conclave.toml");
+    let text = fs::read_to_string(&file).unwrap();
+    let client = text.lines().find(|line| line.starts_with("listen = ")).unwrap();
+    let peer = text.lines().rfind(|line| line.starts_with("listen = ")).unwrap();
+    let data = cluster.node_dir(2).join("data").display().to_string();
+    for (changed, reason) in [
+        (format!("{text}\n[log]\nfilter = \"warning\"\n"), "there is no level warning: warn"),
+        (format!("{text}\n[log]\nfilter = \"info,,==\"\n"), "[log] filter `info,,==`"),
+        (format!("{text}\n[notify]\nca = \"/none\"\n"), "cannot read /none"),
+        (format!("{text}\n[audit.syslog]\naddress = \"127.0.0.1:1\"\nca = \"/none\"\n"), "[audit.syslog]"),
+        (
+            format!(
+                "{text}\n[notify.smtp]\naddress = \"127.0.0.1:1\"\nfrom = \"nobody\"\nallow_domains = [\"a.test\"]\n"
+            ),
+            "from",
+        ),
+        (text.replace(peer, client), "are the same port"),
+        (text.replace(&format!("data_dir = \"{data}\""), "data_dir = \"/none\""), "[node] data_dir /none is not there"),
+    ] {
+        assert_ne!(changed, text, "{reason}");
+        fs::write(&file, changed).unwrap();
+        refused(&cluster, 2, &[reason]);
+    }
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn a_setting_that_cannot_work_fails_the_check_but_not_the_start() {
+    let (mut cluster, _) = ByHand::init(&["--provider", "keyfile"], "");
+    cluster.issue(&[]);
+    let file = cluster.node_dir(1).join("conclave.toml");
+    fs::write(&file, fs::read_to_string(&file).unwrap() + "\n[audit.file]\npath = \"/none/audit.json\"\n").unwrap();
+    let cause = "[audit.file]: cannot create /none/audit.json";
+    let checked = cluster.server(1, &["--check"]).run().unwrap();
+    assert!(checked.code == Some(1) && checked.stderr.contains(cause), "{checked:?}");
+    cluster.start(&[1]);
+    assert!(cluster.logged(1).contains(cause), "{}", cluster.logged(1));
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test]
+async fn a_node_in_no_cluster_says_how_it_is_added() {
+    let (mut cluster, _) = ByHand::init(&["--provider", "keyfile"], "");
+    cluster.issue(&[]);
+    cluster.start(&[1, 2]);
+    let advice = "node 2 is in no cluster yet: `conclave cluster add-node 2 --peer-addr 127.0.0.1:";
+    let asked = cluster.at(&[2], ["cluster", "status"]).run().unwrap();
+    assert!(asked.code != Some(0) && asked.stderr.contains(advice), "{asked:?}");
+    until("the advice in the log", PATIENCE, || Ok(cluster.logged(2).contains(advice).then_some(()))).unwrap();
+    let (status, text) = get_by(cluster.channel(2), "/readyz").await;
+    assert!(status == StatusCode::SERVICE_UNAVAILABLE && text.contains(advice), "{status}: {text}");
+}

@@ -1,0 +1,80 @@
+//! Changes of secrets, users and keys on a cluster whose nodes run two releases.
+
+use anyhow::Result;
+use serde_json::json;
+use testkit::Cluster;
+use testkit::bulk_calls::{Call, Caller};
+use uuid::Uuid;
+
+use crate::operations::certificates::count;
+
+/// Times that each change is made; `CONCLAVE_TEST_MIXED_ROUNDS` makes them more.
+const ROUNDS: usize = 3;
+const POLICY: &str = r#"{"Version":"2012-10-17","Statement":
+    {"Effect":"Allow","Action":"secretsmanager:DescribeSecret","Resource":"*"}}"#;
+const RESOURCE_POLICY: &str = r#"{"Version":"2012-10-17","Statement":{"Effect":"Allow",
+    "Principal":{"AWS":"arn:aws:iam::123456789012:root"},"Action":"secretsmanager:DescribeSecret","Resource":"*"}}"#;
+
+/// Makes all kinds of changes through each node in turn, and demands one digest on all nodes afterwards.
+pub(super) async fn leave_equal_states(cluster: &Cluster, prefix: &str) -> Result<()> {
+    let mut callers = Vec::new();
+    for id in cluster.ids()? {
+        callers.push(Caller::new(&cluster.signed(id)?).await?);
+    }
+    let nodes = callers.len();
+    for round in 0..count("CONCLAVE_TEST_MIXED_ROUNDS", ROUNDS) {
+        let (name, caller) = (format!("{prefix}-{round}"), &mut callers[round % nodes]);
+        let made = caller.ask(&Call::kms("CreateKey", &json!({}))).await?.json()?;
+        let key = made["KeyMetadata"]["KeyId"].as_str().unwrap_or_default();
+        for call in of_secret(&name, key).into_iter().chain(of_key(&name, key)).chain(of_user(&name)) {
+            caller.ask(&call).await?;
+        }
+    }
+    cluster.common_digest().await.map(drop)
+}
+
+fn of_secret(name: &str, key: &str) -> Vec<Call> {
+    let [first, second, third] = [(); 3].map(|()| Uuid::new_v4().to_string());
+    let calls = [
+        ("PutSecretValue", json!({"ClientRequestToken": second, "SecretString": "two"})),
+        ("GetSecretValue", json!({})),
+        ("UpdateSecretVersionStage", json!({"VersionStage": "blue", "MoveToVersionId": first})),
+        ("TagResource", json!({"Tags": [{"Key": "a", "Value": "1"}, {"Key": "b", "Value": "2"}]})),
+        ("UntagResource", json!({"TagKeys": ["a"]})),
+        ("PutResourcePolicy", json!({"ResourcePolicy": RESOURCE_POLICY})),
+        ("DeleteResourcePolicy", json!({})),
+        ("ReplicateSecretToRegions", json!({"AddReplicaRegions": [{"Region": "us-west-2"}]})),
+        ("RemoveRegionsFromReplication", json!({"RemoveReplicaRegions": ["us-west-2"]})),
+        ("UpdateSecret", json!({"ClientRequestToken": third, "Description": "changed", "KmsKeyId": key})),
+        ("DeleteSecret", json!({})),
+        ("RestoreSecret", json!({})),
+    ];
+    let create =
+        Call::secrets("CreateSecret", &json!({"Name": name, "ClientRequestToken": first, "SecretString": "one"}));
+    let calls = calls.map(|(operation, mut body)| {
+        body["SecretId"] = json!(name);
+        Call::secrets(operation, &body)
+    });
+    [create].into_iter().chain(calls).collect()
+}
+
+fn of_key(name: &str, key: &str) -> Vec<Call> {
+    let (alias, of_key) = (format!("alias/{name}"), json!({"KeyId": key}));
+    let mut calls = vec![
+        Call::kms("CreateAlias", &json!({"AliasName": alias, "TargetKeyId": key})),
+        Call::kms("DeleteAlias", &json!({"AliasName": alias})),
+    ];
+    let operations = ["EnableKeyRotation", "RotateKeyOnDemand", "DisableKey", "EnableKey", "ScheduleKeyDeletion"];
+    calls.extend(operations.map(|operation| Call::kms(operation, &of_key)));
+    calls
+}
+
+fn of_user(name: &str) -> [Call; 4] {
+    let (user, policy) = (("UserName", name), ("PolicyName", "own"));
+    [
+        Call::iam("CreateUser", &[user]),
+        Call::iam("CreateAccessKey", &[user]),
+        Call::iam("PutUserPolicy", &[user, policy, ("PolicyDocument", POLICY)]),
+        Call::iam("DeleteUserPolicy", &[user, policy]),
+    ]
+}

@@ -1,0 +1,257 @@
+//! Nodes are upgraded one after the other and can go back, while clients read and write.
+#![expect(clippy::print_stdout, reason = "the counts of a run stand in its output")]
+
+mod mixed_versions;
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use client::{CreateSecret, SecretValue};
+use rustix::process::Signal;
+use state::Level;
+use testkit::process::{is_alive, signal};
+use testkit::{Cluster, Finished, PATIENCE, Provision, until, until_async};
+use tokio::task::JoinSet;
+
+use crate::operations::startup_checks::files;
+use crate::support::load::{Load, read_all};
+
+/// The program of the release before; `cargo xtask previous` builds it.
+const PREVIOUS: &str = "CONCLAVE_PREVIOUS";
+const WRITERS: usize = 8;
+const READERS: usize = 2;
+/// Acknowledged writes that are demanded after each step.
+const PROGRESS: u64 = 50;
+/// Leaders that are killed while the level rises; `CONCLAVE_TEST_RISES` makes them more.
+const RISES: u32 = 2;
+/// The moment of the kill moves on by this from rise to rise.
+const LATER: Duration = Duration::from_millis(15);
+/// Pause of a reader between two reads.
+const READ_PAUSE: Duration = Duration::from_millis(10);
+const NAME: &str = "upgrade/read";
+const VALUE: &str = "always the same";
+
+/// A release that nodes run.
+#[derive(Clone, Copy)]
+struct Release<'a> {
+    binary: &'a Path,
+    settings: &'a [(&'a str, &'a str)],
+}
+
+impl Release<'_> {
+    /// Stops a node and starts it with this release.
+    async fn replace(self, cluster: &Cluster, id: u64) {
+        stop(cluster, id);
+        self.start(cluster, id);
+        cluster.settled().await.unwrap();
+    }
+
+    fn start(self, cluster: &Cluster, id: u64) {
+        let dev = cluster.program(self.binary).envs(self.settings.iter().copied());
+        let dev = dev.args(["dev", "--data-dir"]).args([cluster.dir()]).args(["restart-node", &id.to_string()]);
+        dev.run().unwrap().success().unwrap();
+    }
+
+    fn upgrade(self, cluster: &Cluster, command: &str) -> Finished {
+        cluster.program(self.binary).args(["cluster", "upgrade", command]).run().unwrap()
+    }
+
+    /// Demands that this release refuses the data of a node, says so, and changes nothing.
+    fn must_not_start(self, cluster: &Cluster, id: u64, words: &str) {
+        stop(cluster, id);
+        let (data, config) =
+            (cluster.node(id).unwrap().data_dir, cluster.dir().join(format!("nodes/{id}/conclave.toml")));
+        let before = files(&data);
+        for more in [&["--check"][..], &[]] {
+            let server = cluster.program(self.binary).envs(self.settings.iter().copied());
+            let refused = server.args(["server", "--config"]).args([&config]).args(more).run().unwrap();
+            assert!(refused.code == Some(1) && refused.stderr.contains(words), "{refused:?}");
+            assert!(files(&data) == before, "{more:?} has changed the data directory");
+        }
+    }
+}
+
+fn stop(cluster: &Cluster, id: u64) {
+    let pid = cluster.node(id).unwrap().pid;
+    signal(pid, Signal::TERM);
+    until(&format!("the end of node {id}"), PATIENCE, || Ok((!is_alive(pid)).then_some(()))).unwrap();
+}
+
+/// Clients that write and read until they are stopped.
+struct Clients {
+    load: Load,
+    readers: JoinSet<u64>,
+    stop: Arc<AtomicBool>,
+}
+
+impl Clients {
+    async fn start(cluster: &Cluster) -> Self {
+        let secret = CreateSecret::new(NAME).value(SecretValue::string(VALUE));
+        cluster.client().unwrap().create_secret(secret).await.unwrap();
+        let (stop, mut readers) = (Arc::new(AtomicBool::new(false)), JoinSet::new());
+        for _ in 0..READERS {
+            let (client, stop) = (cluster.client().unwrap(), stop.clone());
+            readers.spawn(async move {
+                let mut reads = 0;
+                while !stop.load(Ordering::Relaxed) {
+                    let secret = client.get_secret_value(NAME).await.unwrap();
+                    assert_eq!(secret.value.expose_str(), Some(VALUE));
+                    reads += 1;
+                    tokio::time::sleep(READ_PAUSE).await;
+                }
+                reads
+            });
+        }
+        Self { load: Load::start(cluster, WRITERS).await.unwrap(), readers, stop }
+    }
+
+    async fn go_on(&self) {
+        self.load.progress(PROGRESS).await.unwrap();
+    }
+
+    /// Ends them. No read has failed, all acknowledged writes are there, and the nodes agree.
+    async fn end(mut self, cluster: &Cluster) {
+        self.stop.store(true, Ordering::Relaxed);
+        while let Some(reads) = self.readers.join_next().await {
+            assert!(reads.unwrap() > 0);
+        }
+        let oracle = self.load.stop().await.unwrap();
+        cluster.settled().await.unwrap();
+        let counts = oracle.check(&read_all(cluster, &oracle).await.unwrap()).unwrap();
+        println!("{counts:?}");
+        cluster.common_digest().await.unwrap();
+    }
+}
+
+/// Demands that every node has this level, in its state and in its files.
+async fn all_have(cluster: &Cluster, level: u32) {
+    for id in cluster.ids().unwrap() {
+        let status = cluster.client_at(id).unwrap().upgrade_status().await.unwrap();
+        assert_eq!(status.level, level, "{status:?}");
+        assert!(status.nodes.iter().all(|node| node.result.as_ref().unwrap().in_files == level), "{status:?}");
+    }
+}
+
+/// Kills the leader while the level rises. Whatever came of that, the level rises afterwards, on all nodes.
+async fn rise_without_a_leader(cluster: &Cluster, new: Release<'_>, round: u32) {
+    let (leader, client) = (cluster.leader(None).await.unwrap(), cluster.client().unwrap());
+    let asking = client.clone();
+    let asked = tokio::spawn(async move { asking.finalize_upgrade().await });
+    tokio::time::sleep(LATER * round).await;
+    cluster.kill_9(&[leader]).unwrap();
+    println!("the leader died during a rise: {:?}", asked.await.unwrap().map(|status| status.level));
+    new.start(cluster, leader);
+    cluster.settled().await.unwrap();
+    until_async("the level to rise", PATIENCE, async || Ok(client.finalize_upgrade().await.ok())).await.unwrap();
+    all_have(cluster, Level::NEWEST.0).await;
+}
+
+/// Downgrades the cluster from the newest level, one level at a time.
+async fn revert_to(cluster: &Cluster, new: Release<'_>, level: u32) {
+    for lower in (level..Level::NEWEST.0).rev() {
+        new.upgrade(cluster, "revert").success().unwrap();
+        all_have(cluster, lower).await;
+    }
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn rolling_upgrade_and_rollback_from_the_first_level() {
+    upgrade_and_roll_back(Level::FIRST.0).await;
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn rolling_upgrade_and_rollback_from_the_previous_level() {
+    upgrade_and_roll_back(Level::NEWEST.0 - 1).await;
+}
+
+/// Upgrades a cluster node by node and rolls it back, under load. This build plays the old release, limited to `level`.
+async fn upgrade_and_roll_back(level: u32) {
+    let max_level = level.to_string();
+    let limited = [("CONCLAVE_MAX_LEVEL", max_level.as_str())];
+    let rises = std::env::var("CONCLAVE_TEST_RISES").map_or(RISES, |count| count.parse().unwrap());
+    let cluster = Cluster::start_with(3, &limited).unwrap();
+    let binary = cluster.provision().binary().to_owned();
+    let (old, new) = (Release { binary: &binary, settings: &limited }, Release { binary: &binary, settings: &[] });
+    let ids = cluster.ids().unwrap();
+    let last = ids[2];
+    new.replace(&cluster, ids[0]).await;
+    mixed_versions::leave_equal_states(&cluster, "mixed").await.unwrap();
+
+    // Up, back, and up again.
+    let clients = Clients::start(&cluster).await;
+    for (release, id) in [(new, ids[1]), (old, ids[0]), (new, ids[0])] {
+        release.replace(&cluster, id).await;
+        clients.go_on().await;
+    }
+    let status = new.upgrade(&cluster, "status").success().unwrap();
+    assert!(
+        status.starts_with(&format!("level {level}. ")) && status.ends_with(&format!(". Next: node {last}\n")),
+        "{status}"
+    );
+    let refused = |reason: &str| {
+        let finished = new.upgrade(&cluster, "finalize");
+        assert!(finished.code == Some(1) && finished.stderr.contains(reason), "{finished:?}");
+    };
+    refused(&format!("node {last} runs conclave "));
+    stop(&cluster, last);
+    refused(&format!("node {last} does not answer"));
+    new.start(&cluster, last);
+    cluster.settled().await.unwrap();
+
+    for round in 0..rises {
+        rise_without_a_leader(&cluster, new, round).await;
+        clients.go_on().await;
+        if round + 1 < rises {
+            revert_to(&cluster, new, level).await;
+        }
+    }
+
+    old.must_not_start(&cluster, last, &format!("this data has level {}: conclave ", Level::NEWEST));
+    new.start(&cluster, last);
+    cluster.settled().await.unwrap();
+    revert_to(&cluster, new, level).await;
+    for id in ids {
+        old.replace(&cluster, id).await;
+    }
+    clients.go_on().await;
+    clients.end(&cluster).await;
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_previous_release_is_upgraded_and_put_back_while_clients_go_on() {
+    let previous = PathBuf::from(std::env::var_os(PREVIOUS).unwrap());
+    let provision = Provision::from_environment().unwrap();
+    let old = Release { binary: &previous, settings: &[] };
+    let new = Release { binary: provision.binary(), settings: &[] };
+    let cluster = Cluster::start_build(&previous, 3, &[]).unwrap();
+    let ids = cluster.ids().unwrap();
+    new.replace(&cluster, ids[0]).await;
+    mixed_versions::leave_equal_states(&cluster, "mixed").await.unwrap();
+    let clients = Clients::start(&cluster).await;
+    for release in [new, old, new] {
+        for id in &ids {
+            release.replace(&cluster, *id).await;
+            clients.go_on().await;
+        }
+    }
+
+    new.upgrade(&cluster, "finalize").success().unwrap();
+    clients.go_on().await;
+    mixed_versions::leave_equal_states(&cluster, "finalized").await.unwrap();
+    old.must_not_start(&cluster, ids[0], &format!("this data has level {}: conclave ", Level::NEWEST));
+    new.start(&cluster, ids[0]);
+    cluster.settled().await.unwrap();
+    new.upgrade(&cluster, "revert").success().unwrap();
+    for id in &ids {
+        old.replace(&cluster, *id).await;
+    }
+    clients.go_on().await;
+    clients.end(&cluster).await;
+    // The old release can read and verify the audit records that the new one wrote.
+    cluster.program(&previous).args(["audit", "verify"]).run().unwrap().success().unwrap();
+}

@@ -1,0 +1,180 @@
+//! Services in four languages follow the rotating password of their database, and their users notice nothing.
+
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Stdio};
+use std::time::{Duration, SystemTime};
+
+use client::{Client, CreateSecret, SecretValue};
+use net::pki::{CertificateAuthority, LEAF_VALIDITY, PrivateKeyPem};
+use rustix::process::Signal;
+use tempfile::TempDir;
+use testkit::process::{is_alive, signal};
+use testkit::provision::source_root;
+use testkit::{Cluster, DatabaseServer, PATIENCE, Program, Software, until, until_async};
+use types::limits;
+
+use crate::rotation::rotators::{RETRIES, rotate, succeeded};
+use crate::support::languages::Languages;
+
+/// The secret, and the user of the database.
+const APP: &str = "app";
+const URI: &str = "spiffe://corp/app";
+const READ: &str = r#"{"Version":"2012-10-17","Statement":{"Effect":"Allow","Resource":"*",
+    "Action":["secretsmanager:DescribeSecret","secretsmanager:GetSecretValue"]}}"#;
+/// Validity of the first certificate of the services. They have to connect within it.
+const FIRST_CERTIFICATE: Duration = Duration::from_secs(30);
+/// Queries after which a service counts as going on.
+const MORE_QUERIES: usize = 10;
+
+/// A running service. It is killed with this value.
+struct Service {
+    name: &'static str,
+    process: Child,
+    /// File to which the service appends a line for each query.
+    status: PathBuf,
+    log: PathBuf,
+}
+
+impl Service {
+    fn start(name: &'static str, program: &Program, folder: &Path) -> Self {
+        let (status, log) = (folder.join(name), folder.join(format!("{name}.log")));
+        let file = File::create(&log).unwrap();
+        let mut command = program.clone().args([Path::new(APP), &status]).command();
+        command.stdin(Stdio::null()).stdout(file.try_clone().unwrap()).stderr(file);
+        Self { name, process: command.spawn().unwrap(), status, log }
+    }
+
+    /// Number of queries so far. Each has had its answer.
+    fn queries(&self) -> usize {
+        let lines = fs::read_to_string(&self.status).unwrap_or_default();
+        let failed: Vec<&str> =
+            lines.split_inclusive('\n').filter(|line| line.ends_with('\n') && *line != "ok\n").collect();
+        let log = || fs::read_to_string(&self.log).unwrap_or_default();
+        assert!(failed.is_empty(), "{}: {failed:?}\n{}", self.name, log());
+        lines.lines().count()
+    }
+
+    fn goes_on(&self) {
+        let enough = self.queries() + MORE_QUERIES;
+        until(&format!("{} to go on", self.name), PATIENCE, || Ok((self.queries() >= enough).then_some(()))).unwrap();
+    }
+
+    /// Ends the service as an operator does.
+    fn stop(mut self) {
+        signal(self.process.id(), Signal::TERM);
+        until(&format!("the end of {}", self.name), PATIENCE, || Ok(self.process.try_wait()?)).unwrap();
+        self.queries();
+    }
+}
+
+impl Drop for Service {
+    fn drop(&mut self) {
+        let _gone = self.process.kill();
+        let _reaped = self.process.wait();
+    }
+}
+
+/// A database whose password rotates, and the services that use it.
+struct Stage {
+    client: Client,
+    server: DatabaseServer,
+    rotator: String,
+    services: Vec<Service>,
+}
+
+impl Stage {
+    async fn sessions(&self) -> Vec<String> {
+        self.server.ask(&format!("SELECT pid FROM pg_stat_activity WHERE usename = '{APP}'")).await.unwrap()
+    }
+
+    /// Rotates the password, and waits until each service has connected with the new one.
+    async fn rotate(&self) {
+        let before = self.sessions().await;
+        let version = rotate(&self.client, APP, &self.rotator).await;
+        succeeded(&self.client, APP, &version).await;
+        let connected = until_async("all services to connect again", PATIENCE, async || {
+            let now = self.sessions().await;
+            let are_new = now.iter().all(|session| !before.contains(session));
+            Ok((are_new && now.len() >= self.services.len()).then_some(()))
+        });
+        connected.await.unwrap();
+        self.services.iter().for_each(Service::goes_on);
+    }
+}
+
+/// Writes a certificate of the services that ends then, as a tool that renews certificates does.
+fn issue(cluster: &Cluster, folder: &Path, end: SystemTime) {
+    let of_operator = |name: &str| fs::read_to_string(cluster.dir().join("operator").join(name)).unwrap();
+    let key = PrivateKeyPem::new(of_operator("client-ca.key"));
+    let authority = CertificateAuthority::from_pem(&of_operator("client-ca.pem"), key).unwrap();
+    let issued = authority.issue_client(URI, APP, end - LEAF_VALIDITY).unwrap();
+    fs::write(folder.join("client.pem"), issued.certificate).unwrap();
+    fs::write(folder.join("client.key"), issued.key.expose_secret()).unwrap();
+}
+
+async fn stage(cluster: &Cluster, folder: &Path) -> Stage {
+    let server = DatabaseServer::start(Software::Postgres).await.unwrap();
+    server.create_user(APP, "the first").await.unwrap();
+    let client = cluster.client().unwrap();
+    let value = SecretValue::string(server.secret(APP, "the first").to_string());
+    client.create_secret(CreateSecret::new(APP).value(value)).await.unwrap();
+    let ca = folder.join("database-ca.pem");
+    fs::write(&ca, server.ca()).unwrap();
+    let run = |arguments: &[&str]| cluster.conclave(arguments).run().unwrap().success().unwrap();
+    let create = ["rotator", "create", "db", "--builtin", "postgres", "--rotator-ca", &ca.display().to_string()];
+    let rotator = run(&create).trim().to_owned();
+    run(&["iam", "create-user", "--user-name", APP]);
+    run(&["iam", "put-user-policy", "--user-name", APP, "--policy-name", "read", "--policy-document", READ]);
+    run(&["iam", "bind-certificate", "--certificate-uri", URI, "--user-name", APP]);
+    Stage { client, server, rotator, services: Vec::new() }
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn users_of_services_notice_neither_rotations_nor_lost_nodes_nor_renewed_certificates() {
+    let cluster = Cluster::start_with(3, &[RETRIES]).unwrap();
+    let folder = TempDir::new().unwrap();
+    let mut stage = stage(&cluster, folder.path()).await;
+    let languages = Languages::generate(&cluster).unwrap();
+    let clients = source_root().join("proto/clients");
+    let mut programs =
+        vec![("rust", cluster.program(cluster.provision().beside_binary("examples/follow_password").unwrap()))];
+    for (name, source) in [
+        ("python", "python/follow_password.py"),
+        ("javascript", "javascript/follow_password.js"),
+        ("go", "go/follow_password.go"),
+    ] {
+        programs.push((name, languages.program(&cluster, &clients.join(source)).unwrap()));
+    }
+
+    let end = SystemTime::now() + FIRST_CERTIFICATE;
+    issue(&cluster, folder.path(), end);
+    let identity = [("CONCLAVE_CERT", "client.pem"), ("CONCLAVE_KEY", "client.key")];
+    for (name, program) in programs {
+        let program = program.envs(identity.map(|(name, file)| (name, folder.path().join(file))));
+        stage.services.push(Service::start(name, &program, folder.path()));
+    }
+    stage.services.iter().for_each(Service::goes_on);
+    // An open connection keeps the first certificate until its end.
+    issue(&cluster, folder.path(), SystemTime::now() + LEAF_VALIDITY);
+    stage.rotate().await;
+    let gone = end + limits::DRAIN_TIMEOUT + Duration::from_secs(1);
+    tokio::time::sleep(gone.duration_since(SystemTime::now()).unwrap_or_default()).await;
+    stage.rotate().await;
+
+    let leader = cluster.leader(None).await.unwrap();
+    cluster.kill_9(&[leader]).unwrap();
+    stage.rotate().await;
+    cluster.restart(leader).unwrap();
+    cluster.settled().await.unwrap();
+
+    for node in cluster.nodes().unwrap() {
+        signal(node.pid, Signal::TERM);
+        until("the end of a node", PATIENCE, || Ok((!is_alive(node.pid)).then_some(()))).unwrap();
+        cluster.restart(node.id).unwrap();
+        cluster.settled().await.unwrap();
+    }
+    stage.rotate().await;
+    stage.services.into_iter().for_each(Service::stop);
+}

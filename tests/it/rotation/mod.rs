@@ -1,0 +1,6 @@
+//! Secret rotation, from the scheduler to real databases and the applications that use them.
+
+mod applications;
+mod rotators;
+mod scheduler;
+mod unknown_function;

@@ -1,0 +1,327 @@
+//! Rotations go on whoever leads, and each ends once.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use client::{
+    Client, CreateRotator, CreateSecret, PutSecretValue, RotateSecret, RotatorKind, SecretValue,
+    UpdateSecretVersionStage,
+};
+use proto::rotator::v1::rotator_server::{Rotator, RotatorServer};
+use proto::rotator::v1::{RotateRequest, RotateResponse, Step};
+use serde_json::Value;
+use testkit::{Canary, Cluster};
+use tokio::net::TcpListener;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
+use tokio_stream::wrappers::TcpListenerStream;
+use tonic::{Request, Response, Status};
+use uuid::Uuid;
+
+use crate::encryption::plaintext_leaks::expect_clean;
+
+/// Seconds of leaders that change every second; `CONCLAVE_ROTATION_STORM_SECONDS` says otherwise.
+const STORM_SECONDS: u64 = 5;
+/// Secrets that are rotated through it; `CONCLAVE_ROTATION_STORM_SECRETS` says otherwise.
+const SECRETS: usize = 25;
+/// Clients that read meanwhile; `CONCLAVE_ROTATION_READERS` says otherwise.
+const READERS: usize = 16;
+/// Time for each of those that are due at once, one after the other.
+const TURN: Duration = Duration::from_millis(400);
+/// Time for what is left after the last change.
+const PATIENCE: Duration = Duration::from_secs(120);
+
+/// A service that rotates with an identity of its own, as people write them.
+struct Own {
+    client: Client,
+    /// Time that a step takes.
+    pause: Duration,
+    /// Stands in each value that it makes, and nowhere else.
+    mark: String,
+    /// Number of times that each step of each rotation was carried out.
+    calls: Arc<Mutex<BTreeMap<(String, i32), usize>>>,
+    /// The calls that hang for ever, by their secrets: before the step has done anything, or after.
+    halts: BTreeMap<String, (Step, bool)>,
+    /// Number of calls that hang.
+    halted: watch::Sender<usize>,
+}
+
+#[tonic::async_trait]
+impl Rotator for Own {
+    async fn rotate(&self, request: Request<RotateRequest>) -> Result<Response<RotateResponse>, Status> {
+        let request = request.into_inner();
+        *self.calls.lock().unwrap().entry((request.secret_id.clone(), request.step)).or_default() += 1;
+        let (secret, token) = (request.secret_id.as_str(), request.client_request_token.as_str());
+        self.halt(&request, false).await;
+        sleep(self.pause).await;
+        let done = match request.step() {
+            Step::CreateSecret => {
+                // The same value each time, so that it may come again.
+                let value = SecretValue::string(format!("{} {token}", self.mark));
+                let put = PutSecretValue::new(secret, value).client_request_token(token).version_stage("AWSPENDING");
+                self.client.put_secret_value(put).await.map(drop)
+            }
+            Step::FinishSecret => self.finish(secret, token).await,
+            Step::SetSecret | Step::TestSecret | Step::Unspecified => Ok(()),
+        };
+        self.halt(&request, true).await;
+        done.map(|()| Response::new(RotateResponse {})).map_err(|error| Status::internal(error.to_string()))
+    }
+}
+
+impl Own {
+    fn quick(cluster: &Cluster) -> Self {
+        Self {
+            client: cluster.client().unwrap(),
+            pause: Duration::from_millis(20),
+            mark: "made".to_owned(),
+            calls: Arc::default(),
+            halts: BTreeMap::new(),
+            halted: watch::Sender::default(),
+        }
+    }
+
+    /// Stays here if this is the first call of its secret's step to come by.
+    async fn halt(&self, request: &RotateRequest, is_done: bool) {
+        let is_first = self.calls.lock().unwrap()[&(request.secret_id.clone(), request.step)] == 1;
+        if is_first && self.halts.get(&request.secret_id) == Some(&(request.step(), is_done)) {
+            self.halted.send_modify(|halted| *halted += 1);
+            std::future::pending().await
+        }
+    }
+
+    async fn finish(&self, secret: &str, token: &str) -> Result<(), client::Error> {
+        let versions = self.client.describe_secret(secret).await?.version_ids_to_stages;
+        let current = versions.iter().find(|(_, stages)| stages.iter().any(|stage| stage == "AWSCURRENT"));
+        let Some((current, _)) = current.filter(|(current, _)| *current != token) else { return Ok(()) };
+        let moved = UpdateSecretVersionStage::new(secret, "AWSCURRENT");
+        let moved = moved.move_to_version_id(token).remove_from_version_id(current.as_str());
+        self.client.update_secret_version_stage(moved).await.map(drop)
+    }
+}
+
+async fn serve(own: Own) -> SocketAddr {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    let router = tonic::transport::Server::builder().add_service(RotatorServer::new(own));
+    tokio::spawn(router.serve_with_incoming(TcpListenerStream::new(listener)));
+    address
+}
+
+fn from_environment<T: std::str::FromStr>(name: &str, default: T) -> T {
+    std::env::var(name).ok().and_then(|text| text.parse().ok()).unwrap_or(default)
+}
+
+/// The result of a secret's last rotation; `None` while it is under way.
+async fn result(client: &Client, secret: &str) -> Option<String> {
+    let progress = client.describe_rotation(secret).await.ok()?.progress?;
+    progress.ended.map(|(_, result)| result)
+}
+
+/// Waits for the end of a rotation, and answers what has become of it.
+async fn ended(client: &Client, secret: &str, patience: Instant) -> String {
+    loop {
+        if let Some(result) = result(client, secret).await {
+            return result;
+        }
+        assert!(Instant::now() < patience, "{secret}: {:?}", client.describe_rotation(secret).await);
+        sleep(Duration::from_millis(200)).await;
+    }
+}
+
+/// Begins rotations, and answers the versions that they make.
+async fn rotate<'a>(
+    client: &Client,
+    function: &str,
+    secrets: impl IntoIterator<Item = &'a String>,
+) -> BTreeMap<String, String> {
+    let mut versions = BTreeMap::new();
+    for secret in secrets {
+        let rotated = client.rotate_secret(RotateSecret::new(secret).rotation_lambda_arn(function)).await.unwrap();
+        versions.insert(secret.clone(), rotated.version_id.unwrap());
+    }
+    versions
+}
+
+/// Some secrets meet a storm of leaders, and each of the others the death of one at another point. All of them go on
+/// under the last leader, which waits for ten seconds first.
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leaders_that_change_or_die_at_any_step_end_each_rotation_exactly_once() {
+    // A step that was interrupted by the storm may show as a failure of the function: its own calls meet it too.
+    let retries = ("CONCLAVE_ROTATION_RETRY_AFTER_S", "[1, 1, 1, 2, 2, 5, 5, 10, 10, 10]");
+    let cluster = Cluster::start_with(3, &[retries, ("CONCLAVE_ROTATION_PER_SECOND", "100")]).unwrap();
+    let client = cluster.client().unwrap();
+    let create = async |name: String| {
+        client.create_secret(CreateSecret::new(name).value(SecretValue::string("first"))).await.unwrap().arn
+    };
+    let mark = format!("canary-{}", Uuid::new_v4().simple());
+    // No leader of the storm is there for long enough to see a rotation through.
+    let mut own = Own { pause: Duration::from_millis(300), mark: mark.clone(), ..Own::quick(&cluster) };
+    // Before and after what each step does.
+    let steps = [Step::CreateSecret, Step::SetSecret, Step::TestSecret, Step::FinishSecret];
+    for halt in steps.into_iter().flat_map(|step| [(step, false), (step, true)]) {
+        let arn = create(format!("killed/{}", own.halts.len())).await;
+        own.halts.insert(arn, halt);
+    }
+    let (halts, mut halted, calls) = (own.halts.clone(), own.halted.subscribe(), Arc::clone(&own.calls));
+    let url = format!("http://{}", serve(own).await);
+    let rotator = CreateRotator::new("own", RotatorKind::Grpc { url: url.clone() }).at_once(64);
+    let function = client.create_rotator(rotator).await.unwrap();
+    assert_eq!(function, "arn:aws:lambda:us-east-1:123456789012:function:own");
+
+    let mut secrets = Vec::new();
+    for number in 0..from_environment("CONCLAVE_ROTATION_STORM_SECRETS", SECRETS) {
+        secrets.push(create(format!("storm/{number}")).await);
+    }
+    let mut versions = rotate(&client, &function, &secrets).await;
+    let end = Instant::now() + Duration::from_secs(from_environment("CONCLAVE_ROTATION_STORM_SECONDS", STORM_SECONDS));
+    while Instant::now() < end {
+        // Some of them meet a cluster that has no leader yet.
+        let _refused = client.transfer_leader(None).await;
+        sleep(Duration::from_secs(1)).await;
+    }
+    versions.extend(rotate(&client, &function, halts.keys()).await);
+    tokio::time::timeout(PATIENCE, halted.wait_for(|halted| *halted == halts.len())).await.unwrap().unwrap();
+    let leader = cluster.leader(None).await.unwrap();
+    cluster.kill_9(&[leader]).unwrap();
+    cluster.restart(leader).unwrap();
+
+    let patience = Instant::now() + PATIENCE;
+    for (arn, version) in &versions {
+        ended(&client, arn, patience).await;
+        let progress = client.describe_rotation(arn).await.unwrap().progress.unwrap();
+        assert_eq!(progress.ended.as_ref().unwrap().1, "succeeded", "{:?}: {progress:?}", halts.get(arn));
+        assert_eq!(progress.version_id, *version);
+        let described = client.describe_secret(arn).await.unwrap();
+        assert_eq!(described.version_ids_to_stages.len(), 2, "{arn}: {:?}", described.version_ids_to_stages);
+        let secret = client.get_secret_value(arn).await.unwrap();
+        assert_eq!(secret.value.expose_str(), Some(format!("{mark} {version}").as_str()));
+    }
+    let repeated = calls.lock().unwrap().values().filter(|count| **count > 1).count();
+    println!("{} rotations, {repeated} steps that came again", versions.len());
+    cluster.settled().await.unwrap();
+    cluster.common_digest().await.unwrap();
+    let scanner = Canary::new([("a value", mark), ("a rotator", url)]).unwrap();
+    expect_clean(&cluster, &scanner, "before a checkpoint");
+    cluster.conclave(["cluster", "snapshot"]).run().unwrap().success().unwrap();
+    expect_clean(&cluster, &scanner, "after a checkpoint");
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_command_registers_rotators_and_shows_rotations() {
+    let cluster = Cluster::start(1).unwrap();
+    let client = cluster.client().unwrap();
+    let run = |arguments: &[&str]| {
+        let done = cluster.conclave(arguments.iter().chain(&["--output", "json"])).run().unwrap();
+        (done.code, serde_json::from_str::<Value>(&done.stdout).unwrap_or_default(), done.stderr)
+    };
+    let address = serve(Own::quick(&cluster)).await;
+    let url = format!("http://{address}");
+    let (status, created, errors) = run(&["rotator", "create", "own", "--grpc-url", &url]);
+    assert_eq!(status, Some(0), "{errors}");
+    let arn = created["arn"].as_str().unwrap().to_owned();
+
+    // On a cluster for development the databases of this machine are open to it.
+    assert_eq!(run(&["rotator", "create", "pg", "--builtin", "postgres"]).0, Some(0));
+    let (_, listed, _) = run(&["rotator", "list"]);
+    assert_eq!(listed["rotators"][1]["kind"]["allow_users"][0], "*", "{listed}");
+    assert_eq!(listed["rotators"][0]["kind"]["grpc_url"], url.as_str());
+    assert_eq!(run(&["rotator", "create", "none"]).0, Some(2));
+    assert_eq!(run(&["rotator", "create", "no name", "--grpc-url", &url]).0, Some(1));
+
+    client.create_secret(CreateSecret::new("a").value(SecretValue::string("first"))).await.unwrap();
+    assert_eq!(run(&["rotator", "test", "own", "a"]).1["passed"], true);
+    let (status, _, errors) = run(&["secret", "rotate", "a", "--rotation-lambda-arn", &arn]);
+    assert_eq!(status, Some(0), "{errors}");
+    ended(&client, "a", Instant::now() + PATIENCE).await;
+    let (_, shown, _) = run(&["secret", "rotation", "a"]);
+    assert_eq!((&shown["progress"]["result"], &shown["enabled"]), (&"succeeded".into(), &true.into()), "{shown}");
+    assert_eq!(shown["progress"]["done"].as_array().unwrap().len(), 4);
+    assert_eq!(run(&["secret", "rotation", "a", "--retry"]).0, Some(1));
+    assert_eq!(run(&["secret", "rotation", "a", "--dry-run"]).1["progress"]["task"], "test");
+    // The test is no reason to have it rotate again.
+    assert_eq!(run(&["secret", "rotation", "a", "--cancel"]).0, Some(0));
+    assert_eq!(run(&["secret", "rotation", "a", "--dry-run"]).0, Some(1));
+    assert_eq!(run(&["secret", "rotation", "a"]).1["enabled"], false);
+    assert_eq!(run(&["rotator", "delete", "own"]).0, Some(0));
+    assert_eq!(run(&["rotator", "delete", "own"]).0, Some(4));
+}
+
+/// Has clients read one secret through all nodes until told to stop, and answers the time of the slowest read in a
+/// hundred.
+///
+/// It is that of the median second: others have their share of the machine too, now more and now less.
+async fn slowest_in_a_hundred(clients: &[Client], goes_on: impl Fn() -> bool + Clone + Send + 'static) -> Duration {
+    let (origin, mut reading) = (Instant::now(), JoinSet::new());
+    for client in clients.iter().cycle().take(from_environment("CONCLAVE_ROTATION_READERS", READERS)) {
+        let (client, goes_on) = (client.clone(), goes_on.clone());
+        reading.spawn(async move {
+            let mut times = Vec::new();
+            while goes_on() {
+                let begun = Instant::now();
+                client.get_secret_value("read").await.unwrap();
+                times.push(((begun - origin).as_secs(), begun.elapsed()));
+            }
+            times
+        });
+    }
+    let mut times = reading.join_all().await.concat();
+    times.sort_unstable();
+    let seconds = times.chunk_by(|(one, _), (other, _)| one == other);
+    let mut slowest: Vec<Duration> = seconds.map(|second| second[second.len() * 99 / 100].1).collect();
+    slowest.sort_unstable();
+    slowest[slowest.len() / 2]
+}
+
+/// `CONCLAVE_ROTATIONS_AT_ONCE=10000` is the figure that the product promises; reads are to take at most half as long
+/// again.
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn all_secrets_that_are_due_at_once_are_rotated_while_others_are_read() {
+    let count: u32 = from_environment("CONCLAVE_ROTATIONS_AT_ONCE", 15);
+    let cluster = Cluster::start(3).unwrap();
+    let client = cluster.client().unwrap();
+    let readers: Vec<Client> = cluster.ids().unwrap().into_iter().map(|id| cluster.client_at(id).unwrap()).collect();
+    let address = serve(Own::quick(&cluster)).await;
+    let kind = RotatorKind::Grpc { url: format!("http://{address}") };
+    let arn = client.create_rotator(CreateRotator::new("own", kind).at_once(64)).await.unwrap();
+    client.create_secret(CreateSecret::new("read").value(SecretValue::string("v"))).await.unwrap();
+    let names: Vec<String> = (0..count).map(|number| format!("due/{number}")).collect();
+    for name in &names {
+        client.create_secret(CreateSecret::new(name).value(SecretValue::string("first"))).await.unwrap();
+    }
+    let quiet = Duration::from_secs(u64::from(count / 100).clamp(1, 60));
+    let undisturbed = async || {
+        let end = Instant::now() + quiet;
+        slowest_in_a_hundred(&readers, move || Instant::now() < end).await
+    };
+    let before = undisturbed().await;
+
+    let begun = Instant::now();
+    for name in &names {
+        client.rotate_secret(RotateSecret::new(name).rotation_lambda_arn(&arn)).await.unwrap();
+    }
+    let is_done = Arc::new(AtomicBool::new(false));
+    let reading = tokio::spawn({
+        let (readers, is_done) = (readers.clone(), is_done.clone());
+        async move { slowest_in_a_hundred(&readers, move || !is_done.load(Ordering::Relaxed)).await }
+    });
+    for name in &names {
+        assert_eq!(ended(&client, name, begun + PATIENCE + TURN * count).await, "succeeded");
+    }
+    let took = begun.elapsed();
+    is_done.store(true, Ordering::Relaxed);
+    let meanwhile = reading.await.unwrap();
+    let after = undisturbed().await;
+    println!(
+        "{count} rotations in {took:?}; the slowest read in a hundred: {meanwhile:?}, {:.2} times what it takes without \
+         them ({before:?} before, {after:?} after)",
+        2.0 * meanwhile.as_secs_f64() / (before + after).as_secs_f64()
+    );
+}

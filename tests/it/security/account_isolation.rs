@@ -1,0 +1,196 @@
+//! Two accounts on one cluster, by the command line and by AWS's own protocol.
+
+use serde_json::{Value, json};
+use testkit::{Cluster, SignedClient};
+use uuid::Uuid;
+
+use crate::aws::model;
+
+const FIRST: &str = "123456789012";
+const TENANT: &str = "210987654321";
+
+/// One cluster with two accounts, and a client of each root for every node.
+struct Tenants {
+    cluster: Cluster,
+    first: Vec<SignedClient>,
+    tenant: Vec<SignedClient>,
+}
+
+impl Tenants {
+    fn start() -> Self {
+        let cluster = Cluster::start(3).unwrap();
+        let create = ["account", "create", "payments", "--account-id", TENANT, "--output", "json"];
+        let made = cluster.conclave(create).run().unwrap().json().unwrap();
+        let (id, secret) = (made["access_key_id"].as_str().unwrap(), made["secret_access_key"].as_str().unwrap());
+        let first: Vec<_> = cluster.ids().unwrap().into_iter().map(|id| cluster.signed(id).unwrap()).collect();
+        let tenant = first.iter().map(|client| client.with_key(id, secret)).collect();
+        Self { cluster, first, tenant }
+    }
+
+    fn conclave(&self, arguments: &[&str]) -> Value {
+        let arguments = arguments.iter().copied().chain(["--output", "json"]);
+        self.cluster.conclave(arguments).run().unwrap().json().unwrap()
+    }
+}
+
+async fn done(client: &SignedClient, operation: &str, body: Value) -> Value {
+    let answer = client.call(operation, &body).await.unwrap();
+    assert!(answer.status.is_success(), "{operation}: {}", answer.body);
+    answer.json().unwrap()
+}
+
+/// A secret under a key of its own, which both let the other account in.
+async fn shared(owner: &SignedClient, from: &str, to: &str) -> String {
+    let statement = |account: &str, actions: &str| json!({"Effect": "Allow", "Principal": {"AWS": account}, "Action": actions, "Resource": "*"});
+    let policy =
+        json!({"Version": "2012-10-17", "Statement": [statement(from, "kms:*"), statement(to, "kms:Decrypt")]});
+    let key = done(&owner.kms(), "CreateKey", json!({"Policy": policy.to_string()})).await;
+    let create = json!({"Name": "shared", "SecretString": from, "KmsKeyId": key["KeyMetadata"]["KeyId"],
+        "ClientRequestToken": Uuid::new_v4().to_string()});
+    let arn = done(owner, "CreateSecret", create).await["ARN"].as_str().unwrap().to_owned();
+    let policy = json!({"Version": "2012-10-17", "Statement": [statement(to, "secretsmanager:GetSecretValue")]});
+    done(owner, "PutResourcePolicy", json!({"SecretId": arn, "ResourcePolicy": policy.to_string()})).await;
+    arn
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn two_accounts_share_a_cluster_and_nothing_else_but_what_a_policy_opens() {
+    let tenants = Tenants::start();
+    let (first, tenant) = (&tenants.first, &tenants.tenant);
+
+    // The same names, and listings apart.
+    let arns = [shared(&first[0], FIRST, TENANT).await, shared(&tenant[1], TENANT, FIRST).await];
+    for (clients, own, account) in [(first, &arns[0], FIRST), (tenant, &arns[1], TENANT)] {
+        for client in clients {
+            let listed = done(client, "ListSecrets", json!({})).await;
+            assert_eq!(listed["SecretList"].as_array().unwrap().len(), 1);
+            assert_eq!(listed["SecretList"][0]["ARN"], **own);
+            assert_eq!(done(client, "GetSecretValue", json!({"SecretId": "shared"})).await["SecretString"], account);
+        }
+    }
+
+    // Each reads the other's by its ARN, on every node, until the policy goes.
+    for (clients, owner, arn, account) in [(tenant, &first[2], &arns[0], FIRST), (first, &tenant[2], &arns[1], TENANT)]
+    {
+        for client in clients {
+            assert_eq!(done(client, "GetSecretValue", json!({"SecretId": arn})).await["SecretString"], account);
+            let put = json!({"SecretId": arn, "SecretString": "x", "ClientRequestToken": Uuid::new_v4().to_string()});
+            let refused = client.call("PutSecretValue", &put).await.unwrap();
+            assert_eq!(refused.error_code(), "ResourceNotFoundException", "{}", refused.body);
+        }
+        done(owner, "DeleteResourcePolicy", json!({"SecretId": arn})).await;
+        for client in clients {
+            let refused = client.call("GetSecretValue", &json!({"SecretId": arn})).await.unwrap();
+            assert_eq!(refused.error_code(), "ResourceNotFoundException", "{}", refused.body);
+        }
+    }
+    every_operation_answers_as_if_the_thing_were_not_there(&tenants, &arns[0]).await;
+    the_root_of_a_tenant_administers_nothing(&tenants);
+    a_closed_account_is_refused_everywhere_until_it_is_opened_again(&tenants).await;
+    tenants.cluster.settled().await.unwrap();
+    tenants.cluster.common_digest().await.unwrap();
+}
+
+/// All operations of both models, each with one body that has every member by which a thing is named.
+async fn every_operation_answers_as_if_the_thing_were_not_there(tenants: &Tenants, secret: &str) {
+    let owner = tenants.first[0].kms();
+    let key = done(&owner, "CreateKey", json!({})).await["KeyMetadata"]["Arn"].as_str().unwrap().to_owned();
+    let sealed = done(&owner, "Encrypt", json!({"KeyId": key, "Plaintext": "dmFsdWU="})).await;
+    let (_, id) = key.rsplit_once('/').unwrap();
+    let there = [secret.to_owned(), key.clone()];
+    let nowhere =
+        [format!("{}-Zz9Zz9", &secret[..secret.len() - 7]), key.replace(id, "00000000-0000-4000-8000-000000000000")];
+    let body = |[secret, key]: &[String; 2]| {
+        let tag = json!({"Key": "k", "Value": "v", "TagKey": "k", "TagValue": "v"});
+        let policy = json!({"Version": "2012-10-17", "Statement": {
+            "Effect": "Allow", "Principal": {"AWS": [FIRST, TENANT]}, "Action": "*", "Resource": "*"}});
+        json!({
+            "SecretId": secret, "SecretIdList": [secret], "Name": "never", "KmsKeyId": key, "SecretString": "v",
+            "ClientRequestToken": "00000000-0000-4000-8000-000000000000", "VersionStage": "AWSCURRENT",
+            "MoveToVersionId": "00000000-0000-4000-8000-000000000000", "ResourcePolicy": policy.to_string(),
+            "AddReplicaRegions": [{"Region": "us-west-2"}], "RemoveReplicaRegions": ["us-west-2"],
+            "Tags": [tag], "TagKeys": ["k"], "KeyId": key, "TargetKeyId": key, "AliasName": "alias/never",
+            "Policy": policy.to_string(), "Plaintext": "dmFsdWU=", "CiphertextBlob": sealed["CiphertextBlob"],
+            "SourceKeyId": key, "DestinationKeyId": key, "NumberOfBytes": 32, "GrantId": "0".repeat(64),
+            "GranteePrincipal": format!("arn:aws:iam::{TENANT}:root"), "Operations": ["Decrypt"],
+            "RetiringPrincipal": format!("arn:aws:iam::{FIRST}:root"), "Description": "d",
+        })
+    };
+    let without_names = |answer: &str, names: &[String; 2]| {
+        let (_, id) = names[1].rsplit_once('/').unwrap();
+        answer.replace(&names[0], "SECRET").replace(&names[1], "KEY").replace(id, "KEY-ID")
+    };
+    // Results that are made, drawn or dated differ each time.
+    let is_own = |operation: &&&str| !["CreateKey", "GenerateRandom", "GetRandomPassword"].contains(*operation);
+    for (client, operations) in
+        [(tenants.tenant[1].clone(), model::OPERATIONS), (tenants.tenant[1].kms(), model::key_operations())]
+    {
+        for operation in operations.iter().filter(is_own) {
+            let (one, other) = (
+                client.call(operation, &body(&there)).await.unwrap(),
+                client.call(operation, &body(&nowhere)).await.unwrap(),
+            );
+            assert_eq!(one.status, other.status, "{operation}: {} {}", one.body, other.body);
+            let said = (without_names(&one.body, &there), without_names(&other.body, &nowhere));
+            assert_eq!(said.0, said.1, "{operation}");
+            let names = |answer: &testkit::signed_client::Answer| {
+                answer.headers.keys().map(ToString::to_string).collect::<Vec<_>>()
+            };
+            assert_eq!(names(&one), names(&other), "{operation}");
+        }
+    }
+}
+
+fn the_root_of_a_tenant_administers_nothing(tenants: &Tenants) {
+    let cluster = &tenants.cluster;
+    let out = cluster.dir().join("tenant-root");
+    let (out, operator) = (out.to_str().unwrap(), cluster.dir().join("operator"));
+    let issue = ["operator", "issue-root", "--dir", operator.to_str().unwrap(), "--account-id", TENANT, "--out", out];
+    cluster.conclave(issue).run().unwrap().success().unwrap();
+    let by_tenant = |arguments: &[&str]| {
+        let own = [("CONCLAVE_CERT", format!("{out}/root.pem")), ("CONCLAVE_KEY", format!("{out}/root.key"))];
+        cluster.conclave(arguments.iter().copied()).envs(own).run().unwrap()
+    };
+    let listed = by_tenant(&["secret", "list", "--output", "json"]).json().unwrap();
+    assert!(listed.to_string().contains(TENANT) && !listed.to_string().contains(FIRST), "{listed}");
+    for arguments in [
+        &["cluster", "status"][..],
+        &["cluster", "digest"],
+        &["cluster", "snapshot"],
+        &["cluster", "quotas"],
+        &["cluster", "set-quota", "tags-per-secret", "1"],
+        &["cluster", "remove-node", "3"],
+        &["cluster", "transfer-leader"],
+        &["operator", "seal"],
+        &["account", "list"],
+        &["account", "create", "mine"],
+        &["account", "close", TENANT],
+        &["account", "reopen", TENANT],
+    ] {
+        let refused = by_tenant(arguments);
+        assert_eq!(refused.code, Some(1), "{arguments:?}: {refused:?}");
+        assert!(refused.stderr.contains("is not authorized to perform: conclave:"), "{arguments:?}: {refused:?}");
+    }
+}
+
+async fn a_closed_account_is_refused_everywhere_until_it_is_opened_again(tenants: &Tenants) {
+    let call = async |client: &SignedClient| {
+        let secrets = client.call("GetSecretValue", &json!({"SecretId": "shared"})).await.unwrap();
+        let keys = client.kms().call("ListKeys", &json!({})).await.unwrap();
+        [secrets.error_code(), keys.error_code()]
+    };
+    for round in 0..3 {
+        let closed = tenants.conclave(&["account", "close", TENANT, "--window-in-days", "7"]);
+        assert_eq!(closed["status"], "CLOSED", "{closed}");
+        for client in &tenants.tenant {
+            assert_eq!(call(client).await, ["UnrecognizedClientException"; 2], "round {round}");
+        }
+        let listed = tenants.conclave(&["account", "list"]);
+        assert_eq!(listed["accounts"], json!([closed]));
+        assert_eq!(tenants.conclave(&["account", "reopen", TENANT])["status"], "OPEN");
+        for client in &tenants.tenant {
+            assert_eq!(call(client).await, ["", ""], "round {round}");
+        }
+    }
+}

@@ -1,0 +1,204 @@
+//! Every kind of credential, revoked in every applicable way, is rejected on all nodes, also after a downgrade and
+//! after a restore.
+//!
+//! The cases are generated from the credential model in `state`. `subject` matches exhaustively on kinds and
+//! revocations, so a new one does not compile until the test can exercise it.
+
+mod node;
+mod subject;
+
+use std::fs;
+use std::time::SystemTime;
+
+use net::pki::{CertificateAuthority, PrivateKeyPem};
+use state::{CredentialKind, Level, Revocation};
+use tempfile::TempDir;
+use testkit::{Cluster, PATIENCE, free_port, until};
+use tokio::net::{TcpListener, TcpStream};
+use tokio_rustls::rustls::ServerConfig;
+use tokio_rustls::rustls::pki_types::pem::PemObject;
+use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use tokio_rustls::{TlsAcceptor, TlsConnector};
+
+use self::node::{Credential, Node};
+use self::subject::Subject;
+use crate::operations::restore::backup;
+use crate::support::restored_node::Restored;
+
+/// The test fails authentication thousands of times from one address.
+const NO_THROTTLING: [(&str, &str); 2] =
+    [("CONCLAVE_LIMITS_FAILURES_PER_SECOND", "100000"), ("CONCLAVE_LIMITS_FAILURE_BURST", "100000")];
+
+/// A credential, and the revocation that was applied to its subject. Control cases have none.
+struct Case {
+    revocation: Option<Revocation>,
+    chain: Vec<CredentialKind>,
+    subject: Subject,
+    credential: Credential,
+}
+
+impl Case {
+    fn is_revoked(&self) -> bool {
+        self.revocation.is_some_and(|revocation| revocation.revokes(&self.chain))
+    }
+
+    async fn check(&self, node: &Node, expected: bool, phase: &str) {
+        let Self { revocation, chain, credential, .. } = self;
+        let is_accepted = node.accepts(credential).await;
+        assert_eq!(is_accepted, expected, "{phase}: {chain:?} after {revocation:?} on {}", node.address);
+    }
+}
+
+/// Derivation chains that end in `kind`. Together they cover each of its sources.
+fn chains(kind: CredentialKind) -> Vec<Vec<CredentialKind>> {
+    if kind.is_stored() {
+        return vec![vec![kind]];
+    }
+    let mut found = Vec::new();
+    for source in kind.sources().iter().filter(|source| **source != kind) {
+        let of_source = chains(*source);
+        let shortest = of_source.iter().map(Vec::len).min().unwrap();
+        found.extend(of_source.into_iter().filter(|chain| chain.len() == shortest).map(|c| [c, vec![kind]].concat()));
+    }
+    if kind.sources().contains(&kind) {
+        found.push([found[0].clone(), vec![kind]].concat());
+    }
+    found
+}
+
+/// Each chain without a revocation, and with every revocation that affects one of its credentials.
+fn matrix() -> Vec<(Option<Revocation>, Vec<CredentialKind>)> {
+    let mut matrix = Vec::new();
+    for chain in CredentialKind::ALL.iter().flat_map(|kind| chains(*kind)) {
+        let applies = |revocation: &&Revocation| (1..=chain.len()).any(|end| revocation.revokes(&chain[..end]));
+        let revocations = Revocation::ALL.iter().filter(applies).copied().map(Some).chain([None]);
+        matrix.extend(revocations.map(|revocation| (revocation, chain.clone())));
+    }
+    for revocation in Revocation::ALL {
+        assert!(matrix.iter().any(|(covered, _)| *covered == Some(*revocation)), "no case for {revocation:?}");
+    }
+    matrix
+}
+
+/// Checks the cases for which `expected` returns a verdict. Valid single-use credentials are already used up.
+async fn check_all(cases: &[Case], nodes: &[Node], phase: &str, expected: impl Fn(&Case) -> Option<bool>) {
+    for case in cases {
+        let Some(expected) = expected(case).filter(|valid| !(*valid && case.credential.is_single_use())) else {
+            continue;
+        };
+        for node in nodes {
+            case.check(node, expected, phase).await;
+        }
+    }
+}
+
+fn run(cluster: &Cluster, line: &str) -> String {
+    cluster.conclave(line.split(' ')).run().unwrap().success().unwrap()
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn revoked_credentials_stay_rejected_everywhere() {
+    let mut cluster = Cluster::start_with(3, &NO_THROTTLING).unwrap();
+    let nodes = Node::all(&cluster);
+    let [both, only_first] = [(); 2].map(|()| TempDir::with_prefix("conclave-backups-").unwrap());
+
+    let mut subjects = Vec::new();
+    for (number, (revocation, chain)) in matrix().into_iter().enumerate() {
+        let is_tenant = revocation == Some(Revocation::CloseAccount);
+        subjects.push((revocation, Subject::create(&cluster, &nodes[0], number, &chain, is_tenant).await, chain));
+    }
+    let first = backup(&cluster, both.path());
+    let first_alone = only_first.path().join(first.file_name().unwrap());
+    fs::copy(&first, &first_alone).unwrap();
+
+    let mut cases = Vec::new();
+    for (revocation, subject, chain) in subjects {
+        let credential = subject.issue(&nodes[1], &chain).await;
+        if let Some(revocation) = revocation {
+            subject.revoke(&nodes[2], revocation, &credential).await;
+        }
+        let case = Case { revocation, chain, subject, credential };
+        let is_valid = !case.is_revoked();
+        for node in nodes.iter().take(if is_valid && case.credential.is_single_use() { 1 } else { nodes.len() }) {
+            case.check(node, is_valid, "running").await;
+        }
+        cases.push(case);
+    }
+    backup(&cluster, both.path());
+
+    run(&cluster, "cluster upgrade revert");
+    check_all(&cases, &nodes, "after a downgrade", |case| Some(!case.is_revoked())).await;
+    for case in &cases {
+        case.subject.allow_first_level(&nodes[0]).await;
+    }
+    for _ in Level::FIRST.0..Level::NEWEST.0 - 1 {
+        run(&cluster, "cluster upgrade revert");
+    }
+    for _ in Level::FIRST.0..Level::NEWEST.0 {
+        run(&cluster, "cluster upgrade finalize");
+    }
+    check_all(&cases, &nodes, "after level 1", |case| case.is_revoked().then_some(false)).await;
+    cluster.terminate().unwrap();
+
+    // The newer backup knows of the revocations. Without it, only `--revoke-credentials` helps.
+    for (file, options) in [(&first, &[][..]), (&first_alone, &["--revoke-credentials"][..])] {
+        let mut restored = Restored::new(&cluster);
+        let restore = restored.restore(file, &restored.keyfile()).args(["--bind", "127.0.0.1"]).args(options);
+        let output = restore.run().unwrap().success().unwrap();
+        assert!(["[oidc]", "[rotation]", "[audit]", "[notify]"].iter().all(|name| output.contains(name)), "{output}");
+        let console = format!("127.0.0.1:{}", free_port().unwrap());
+        let with_console = [("CONCLAVE_CONSOLE_LISTEN", &*console), ("CONCLAVE_CONSOLE_PLAIN_HTTP", "true")];
+        // This waits until the operator's root certificate is accepted.
+        restored.start_with(&[with_console, NO_THROTTLING].concat());
+        let node = [Node::new(&cluster, restored.address(), console)];
+        let is_valid = |case: &Case| options.is_empty() && case.chain.len() == 1 && !case.is_revoked();
+        check_all(&cases, &node, &format!("after restore {options:?}"), |case| Some(is_valid(case))).await;
+    }
+}
+
+/// Returns whether a client that trusts `bundle` accepts a server with a new certificate from `authority`.
+async fn trusts(bundle: &str, authority: &CertificateAuthority) -> bool {
+    let issued = authority.issue_server(&["127.0.0.1".to_owned(), "localhost".to_owned()], SystemTime::now()).unwrap();
+    let chain = CertificateDer::pem_slice_iter(issued.certificate.as_bytes()).map(Result::unwrap).collect();
+    let key = PrivateKeyDer::from_pem_slice(issued.key.expose_secret().as_bytes()).unwrap();
+    let client = net::tls::client_config(bundle, None).unwrap();
+    let server = ServerConfig::builder_with_provider(client.crypto_provider().clone());
+    let server = server.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
+    let acceptor = TlsAcceptor::from(server.with_single_cert(chain, key).map(std::sync::Arc::new).unwrap());
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let stream = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+    let accepted = acceptor.accept(listener.accept().await.unwrap().0);
+    tokio::join!(TlsConnector::from(client).connect("localhost".try_into().unwrap(), stream), accepted).0.is_ok()
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn dropped_server_ca_is_not_trusted() {
+    // Nodes check their certificates more often when the lifetime is short.
+    let mut cluster = Cluster::start_with(1, &[("CONCLAVE_TLS_CERTIFICATE_LIFETIME_S", "60")]).unwrap();
+    let operator = cluster.dir().join("operator");
+    let read = |name: &str| fs::read_to_string(operator.join(name)).unwrap();
+    // The first CA is cross-signed by the client CA, and so is the second. The third is trusted directly.
+    for _ in 0..2 {
+        let old = CertificateAuthority::from_pem(&read("server-ca.pem"), PrivateKeyPem::new(read("server-ca.key")));
+        let old = old.unwrap();
+        run(&cluster, "cluster authority rotate server");
+        assert!(trusts(&read("client-ca.pem"), &old).await);
+        let output = until("the node to use the new CA", PATIENCE, || {
+            Ok(cluster.conclave(["cluster", "authority", "rotate", "server", "--drop"]).run()?.success().ok())
+        });
+        assert!(output.unwrap().contains("distribute"));
+        assert!(!trusts(&read("client-ca.pem"), &old).await);
+        run(&cluster, "secret list");
+    }
+
+    // A restored node serves clients that have the new file. It accepts theirs with that file as its client CA.
+    let place = TempDir::with_prefix("conclave-backups-").unwrap();
+    let file = backup(&cluster, place.path());
+    cluster.terminate().unwrap();
+    let mut restored = Restored::new(&cluster);
+    let restore = restored.restore(&file, &restored.keyfile()).args(["--bind", "127.0.0.1", "--client-ca"]);
+    restore.args([operator.join("client-ca.pem")]).run().unwrap().success().unwrap();
+    restored.start();
+}

@@ -1,0 +1,191 @@
+//! A node certificate proves which node is calling, and nothing else: a caller without a barrier term is refused by
+//! every call that the peer port has, sealed or not.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use bytes::Bytes;
+use consensus::{HolderOfTerms, WithoutTerms};
+use http::Request;
+use http_body_util::{BodyExt, Full};
+use key_service::{Barrier, Keyfile, Keyring};
+use net::exchange::CallingExchange;
+use net::pki::{CertificateAuthority, Issued, PrivateKeyPem};
+use net::tls::PeerDialer;
+use proto::raft::v1::raft_client::RaftClient;
+use proto::raft::v1::{LocalSealRequest, LocalStatusRequest};
+use testkit::{Cluster, PATIENCE, until, until_async};
+use tonic::body::Body;
+use tonic::client::GrpcService;
+use tonic::transport::Channel;
+use tonic::{Code, Status};
+use types::{ClusterId, NodeId};
+
+use crate::encryption::seal::{conclave, hide_keyfile, restart, seals, until_sealed};
+
+const GIVE_TERMS: &str = "/conclave.raft.v1.Raft/GiveTerms";
+/// The id of a node whose directory was issued and that was never added.
+const NEVER_ADDED: u64 = 99;
+
+/// The paths of all calls of the peer port, from its protobuf file, so that a later call is among them.
+fn calls() -> BTreeSet<String> {
+    let protos = Path::new(env!("CARGO_MANIFEST_DIR")).join("../proto");
+    let described = protox::compile(["conclave/raft/v1/raft.proto"], [protos]).unwrap();
+    let services = described.file.iter().flat_map(|file| file.service.iter().map(move |service| (file, service)));
+    let calls = services.flat_map(|(file, service)| {
+        let service_name = format!("/{}.{}/", file.package(), service.name());
+        service.method.iter().map(move |method| format!("{service_name}{}", method.name()))
+    });
+    calls.collect()
+}
+
+/// The peer port of the nodes of a cluster, as its operator and its nodes could reach it.
+struct Peers<'a> {
+    cluster: &'a Cluster,
+    authority: CertificateAuthority,
+    barrier: Arc<Barrier>,
+}
+
+impl<'a> Peers<'a> {
+    fn of(cluster: &'a Cluster) -> Self {
+        let text = |name: &str| std::fs::read_to_string(cluster.dir().join("operator").join(name)).unwrap();
+        let authority = CertificateAuthority::from_pem(&text("node-ca.pem"), PrivateKeyPem::new(text("node-ca.key")));
+        let keyring = Keyring::load(&cluster.node(1).unwrap().data_dir.join("keyring")).unwrap();
+        let keyfile = Keyfile::open(cluster.dir().join("nodes/1/root.keyfile")).unwrap();
+        let barrier = Arc::new(keyring.unseal(&[&keyfile]).unwrap().barrier);
+        Self { cluster, authority: authority.unwrap(), barrier }
+    }
+
+    fn id(&self) -> ClusterId {
+        self.barrier.cluster()
+    }
+
+    fn dialer(&self, caller: u64) -> PeerDialer {
+        let issued = self.authority.issue_node(self.id(), NodeId(caller), &[], SystemTime::now());
+        let Issued { certificate, key } = issued.unwrap();
+        PeerDialer::new(self.authority.to_pem().0, &certificate, &key, self.id()).unwrap()
+    }
+
+    /// A channel with the certificate of `caller`, and whatever it proves.
+    fn channel(&self, caller: u64, to: u64, exchange: impl CallingExchange + 'static) -> Channel {
+        let (tls, address) = (self.dialer(caller).config_for(NodeId(to)).unwrap(), self.address(to));
+        net::connect::peer_channel(&address, tls, Arc::new(exchange)).unwrap()
+    }
+
+    /// The same with a barrier.
+    fn channel_with(&self, barrier: &Arc<Barrier>, caller: u64, to: u64) -> Channel {
+        self.channel(caller, to, HolderOfTerms::new(barrier.clone(), NodeId(caller), NodeId(to)))
+    }
+
+    fn address(&self, id: u64) -> String {
+        self.cluster.node(id).unwrap().peer_addr
+    }
+
+    /// Calls everything without a term, in every way that a thief of a node's key could try.
+    async fn refuses_without_a_term(&self, caller: u64, to: u64) {
+        let made_up = Arc::new(Barrier::ephemeral(self.id()));
+        for path in calls() {
+            let refused = call(self.channel(caller, to, WithoutTerms), &path).await.unwrap();
+            let expected = if path == GIVE_TERMS { None } else { Some(Code::Unauthenticated) };
+            assert!(expected.is_none_or(|code| refused.code() == code), "node {caller}, {path}: {refused:?}");
+            let tls = self.dialer(caller).config_for(NodeId(to)).unwrap();
+            let without_exchange = net::connect::client_channel(&self.address(to), tls).unwrap();
+            for channel in [self.channel_with(&made_up, caller, to), without_exchange] {
+                let closed = call(channel, &path).await;
+                assert!(closed.is_err(), "node {caller}, {path}: {closed:?}");
+            }
+        }
+    }
+}
+
+/// Makes a call with an empty message; the refusal, or the error of a connection that was closed. Anything that is
+/// answered fails the test.
+async fn call(mut channel: Channel, path: &str) -> Result<Status, tonic::transport::Error> {
+    let message = Full::new(Bytes::from_static(&[0; 5]));
+    let request = Request::post(path).header("content-type", "application/grpc").header("te", "trailers");
+    let request = request.body(Body::new(message)).unwrap();
+    std::future::poll_fn(|cx| GrpcService::<Body>::poll_ready(&mut channel, cx)).await?;
+    let response = GrpcService::call(&mut channel, request).await?;
+    let refused = Status::from_header_map(response.headers());
+    let body = response.into_body().collect().await.unwrap();
+    let refused = refused.or_else(|| Status::from_header_map(body.trailers()?)).unwrap();
+    assert_ne!(refused.code(), Code::Ok, "{path} was answered");
+    assert!(body.to_bytes().is_empty(), "{path} was answered");
+    Ok(refused)
+}
+
+async fn is_served(channel: Channel) -> Result<bool, Code> {
+    let status = RaftClient::new(channel).local_status(LocalStatusRequest {}).await;
+    status.map(|status| !status.into_inner().sealed).map_err(|refused| refused.code())
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_certificate_without_a_barrier_term_gets_nothing_but_refusals() {
+    assert!(calls().len() >= 17 && calls().contains(GIVE_TERMS), "{:?}", calls());
+    let cluster = Cluster::start_with(3, &[("CONCLAVE_KEYS_PEER_UNSEAL", "false")]).unwrap();
+    let peers = Peers::of(&cluster);
+    // With the term the same certificate is served, so that the refusals mean something.
+    assert_eq!(is_served(peers.channel_with(&peers.barrier, 1, 2)).await, Ok(true));
+    for caller in [1, NEVER_ADDED] {
+        peers.refuses_without_a_term(caller, 2).await;
+    }
+    cluster.settled().await.unwrap();
+
+    // An id that was issued and never added is taken back like a member's.
+    let as_never_added = || RaftClient::new(peers.channel_with(&peers.barrier, NEVER_ADDED, 2));
+    let refusal = async || as_never_added().local_status(LocalStatusRequest {}).await.unwrap_err();
+    assert_eq!(refusal().await.message(), "not a member");
+    conclave(&cluster, &["cluster", "remove-node", &NEVER_ADDED.to_string()]);
+    until_async("the node to know of the removal", PATIENCE, async || {
+        Ok(refusal().await.message().contains("was removed").then_some(()))
+    })
+    .await
+    .unwrap();
+    cluster.settled().await.unwrap();
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_sealed_node_stays_sealed_by_the_word_of_members_with_a_term_only() {
+    let cluster = Cluster::start_with(3, &[("CONCLAVE_KEYS_PEER_UNSEAL", "false")]).unwrap();
+    let peers = Peers::of(&cluster);
+    let data_dir = cluster.node(3).unwrap().data_dir;
+    until("the terms to be written down", PATIENCE, || {
+        let known = std::fs::read_to_string(data_dir.join("peers.json")).unwrap_or_default();
+        Ok(known.contains("\"terms\":{\"1\":").then_some(()))
+    })
+    .unwrap();
+    hide_keyfile(&cluster, 3);
+    restart(&cluster, &[3]);
+    until_sealed(&cluster, &[3]);
+
+    let marker = data_dir.join("sealed");
+    for caller in [1, NEVER_ADDED] {
+        peers.refuses_without_a_term(caller, 3).await;
+    }
+    let holder = HolderOfTerms::new(peers.barrier.clone(), NodeId(NEVER_ADDED), NodeId(3)).or_sealed();
+    let mut never_added = RaftClient::new(peers.channel(NEVER_ADDED, 3, holder));
+    assert!(never_added.local_seal(LocalSealRequest {}).await.is_err());
+    assert!(!marker.exists());
+
+    // The other nodes are members and hold the term.
+    until("the status of a sealed node", PATIENCE, || {
+        let status = conclave(&cluster, &["cluster", "status"]);
+        let third = status["nodes"].as_array().unwrap().iter().find(|node| node["id"] == 3).unwrap();
+        Ok((third["sealed"] == true && third["reachable"] == true && third["version"] != "").then_some(()))
+    })
+    .unwrap();
+    let first = cluster.node(1).unwrap().client_addr;
+    let sealed = cluster.conclave(["operator", "seal"]).envs([("CONCLAVE_ENDPOINTS", first)]).run().unwrap();
+    assert_eq!(sealed.code, Some(0), "{sealed:?}");
+    assert!(marker.exists());
+    until_sealed(&cluster, &[1, 2, 3]);
+    // The node looks for the marker now and then.
+    until("the reason of the seal", PATIENCE, || {
+        Ok((seals(&cluster)[&3]["why"] == "an operator has sealed the node").then_some(()))
+    })
+    .unwrap();
+}

@@ -1,0 +1,88 @@
+//! Commands never pass other users' control characters, or key material, to a terminal or a log.
+
+use std::fs;
+
+use serde_json::json;
+use testkit::Cluster;
+use testkit::bulk_calls::{Call, Caller};
+
+use crate::support::manual_cluster::ByHand;
+
+const HOSTILE: &str = "ok\x1b[2K\rforged\u{9b}\u{202e}\nforged line";
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test]
+async fn user_text_is_escaped_and_values_are_not() {
+    let cluster = Cluster::start(1).unwrap();
+    let mut caller = Caller::new(&cluster.signed(1).unwrap()).await.unwrap();
+    let version = |token: u8| json!(format!("{token:032}"));
+    let create =
+        json!({"Name": "a", "ClientRequestToken": version(1), "Description": HOSTILE, "SecretString": HOSTILE});
+    let value = json!({ HOSTILE: 1 }).to_string();
+    let put =
+        json!({"SecretId": "a", "ClientRequestToken": version(2), "SecretString": value, "VersionStages": [HOSTILE]});
+    caller.ask(&Call::secrets("CreateSecret", &create)).await.unwrap();
+    caller.ask(&Call::secrets("PutSecretValue", &put)).await.unwrap();
+    let key = caller.ask(&Call::kms("CreateKey", &json!({"Description": HOSTILE}))).await.unwrap().json().unwrap();
+    let key = key["KeyMetadata"]["KeyId"].as_str().unwrap();
+
+    let commands: [&[&str]; 7] = [
+        &["secret", "describe", "a"],
+        &["secret", "list", "--long"],
+        &["secret", "versions", "a"],
+        &["secret", "history", "a"],
+        &["secret", "get", "a", "--version-id", "00000000000000000000000000000002", "--field", "missing"],
+        &["secret", "get", "a", "--version-stage", "missing\x1b[2K\nforged"],
+        &["key", "describe", key],
+    ];
+    for command in commands {
+        for format in ["text", "table", "json"] {
+            let finished = cluster.conclave(command).args(["--output", format]).run().unwrap();
+            let printed = finished.stdout + &finished.stderr;
+            assert!(printed.contains("forged"), "{command:?} {format}: {printed:?}");
+            assert!(!printed.contains(['\x1b', '\r', '\u{9b}', '\u{202e}']), "{command:?} {format}: {printed:?}");
+            assert!(!printed.contains("\nforged"), "{command:?} {format}: {printed:?}");
+        }
+    }
+
+    let get = || cluster.conclave(["secret", "get", "a"]);
+    assert_eq!(get().run().unwrap().stdout, HOSTILE);
+    assert_eq!(get().args(["--output", "json"]).run().unwrap().json().unwrap()["SecretString"], HOSTILE);
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn errors_never_quote_key_material() {
+    let (mut cluster, _) = ByHand::init(&["--provider", "keyfile"], "");
+    cluster.issue(&[]);
+    let node = cluster.node_dir(1);
+    let check_with = |file: &str, content: &str, secret: &str, cause: &str| {
+        let path = node.join(file);
+        let original = fs::read(&path).unwrap();
+        fs::write(&path, content).unwrap();
+        let finished = cluster.server(1, &["--check"]).run().unwrap();
+        fs::write(&path, original).unwrap();
+        let as_numbers = format!("{:?}", secret.as_bytes());
+        let printed = finished.stdout + &finished.stderr;
+        assert!(finished.code != Some(0) && printed.contains(cause), "{file}: {printed}");
+        assert!(
+            !printed.contains(secret) && !printed.contains(as_numbers.trim_matches(['[', ']'])),
+            "{file}: {printed}"
+        );
+    };
+
+    for name in ["node", "server"] {
+        let (key_file, certificate_file) = (format!("tls/{name}.key"), format!("tls/{name}.pem"));
+        let key = fs::read_to_string(node.join(&key_file)).unwrap();
+        let certificate = fs::read_to_string(node.join(&certificate_file)).unwrap();
+        let secret = &key.lines().nth(1).unwrap()[40..];
+        for single_line in [key.replace('\n', " "), key.replace('\n', "\\n")] {
+            check_with(&key_file, &single_line, secret, "line breaks are missing");
+            check_with(&certificate_file, &format!("{certificate}{single_line}"), secret, "line breaks are missing");
+            check_with("conclave.toml", &single_line, secret, "invalid TOML in line 1");
+        }
+    }
+    let root_key = fs::read_to_string(cluster.path().join("operator/root.keyfile")).unwrap();
+    let digits = root_key.lines().last().unwrap();
+    check_with("conclave.toml", digits, digits, "invalid TOML in line 1");
+}

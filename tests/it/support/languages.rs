@@ -1,0 +1,63 @@
+//! Programs in Python, JavaScript and Go, run as their users run them: with code that protoc has generated from `proto/`.
+
+use std::ffi::OsStr;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result, bail};
+use tempfile::TempDir;
+use testkit::provision::source_root;
+use testkit::{Cluster, Program};
+
+use crate::clients::interop::generate;
+
+/// The folder of Debian's libraries for Go.
+const GO_LIBRARIES: &str = "/usr/share/gocode";
+
+/// The generated code.
+pub(crate) struct Languages {
+    python: TempDir,
+    /// A workspace of Go.
+    go: TempDir,
+}
+
+impl Languages {
+    pub(crate) fn generate(cluster: &Cluster) -> Result<Self> {
+        let go = tempfile::tempdir()?;
+        let sources = go.path().join("src");
+        fs::create_dir(&sources)?;
+        let sources = sources.display();
+        let compiler = cluster.python(&["-m", "grpc_tools.protoc", "-Iproto"])?.in_directory(&source_root());
+        let compiler = compiler.args([format!("--go_out={sources}"), format!("--go-grpc_out={sources}")]);
+        compiler.args(["proto/conclave/secrets/v1/secrets.proto"]).run()?.success()?;
+        Ok(Self { python: generate(cluster)?, go })
+    }
+
+    /// The program in a file. It runs at the top of the repository, with the environment of the cluster.
+    pub(crate) fn program(&self, cluster: &Cluster, source: &Path) -> Result<Program> {
+        let path = source.display().to_string();
+        let program = match source.extension().and_then(OsStr::to_str) {
+            Some("py") => cluster.python(&[&path])?.envs([("PYTHONPATH", self.python.path())]),
+            Some("js") => cluster.javascript(&[&path])?,
+            Some("go") => cluster.program(self.build_go(cluster, source)?),
+            _ => bail!("{path} is in no language that the tests know"),
+        };
+        Ok(program.in_directory(&source_root()))
+    }
+
+    fn build_go(&self, cluster: &Cluster, source: &Path) -> Result<PathBuf> {
+        let package = source.file_stem().and_then(OsStr::to_str).context("the source has no name")?;
+        let folder = self.go.path().join("src").join(package);
+        fs::create_dir(&folder)?;
+        fs::copy(source, folder.join("main.go"))?;
+        fs::copy(source_root().join("tests/clients/go/codec.go"), folder.join("codec.go"))?;
+        let program = folder.join("program");
+        let target = cluster.provision().binary().ancestors().nth(2).context("the binary is in no target folder")?;
+        let build = cluster.program(cluster.provision().go()?).args(["build", "-o"]).args([&program]).args([package]);
+        let workspaces = format!("{}:{GO_LIBRARIES}", self.go.path().display());
+        let cache = target.join("go-build").display().to_string();
+        let settings = [("GOPATH", &*workspaces), ("GOCACHE", &cache), ("GO111MODULE", "off"), ("CGO_ENABLED", "0")];
+        build.envs(settings).run()?.success()?;
+        Ok(program)
+    }
+}

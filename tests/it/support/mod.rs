@@ -1,0 +1,9 @@
+//! Fixtures shared by several test modules. The general cluster harness is the `testkit` crate.
+
+pub(crate) mod bulk;
+pub(crate) mod frontends;
+pub(crate) mod languages;
+pub(crate) mod load;
+pub(crate) mod manual_cluster;
+pub(crate) mod restored_node;
+pub(crate) mod terminal;

@@ -1,0 +1,127 @@
+//! A node that `conclave restore` makes as scripts do: without root, and without systemd.
+
+use std::ffi::OsStr;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use tempfile::TempDir;
+use testkit::{Cluster, PATIENCE, Program, SignedClient, free_port, until};
+
+use crate::docs::follow;
+use crate::faults::stale_data_dir::Running;
+
+/// The node. It has the clients of the cluster that the backup is of.
+pub(crate) struct Restored<'a> {
+    cluster: &'a Cluster,
+    place: TempDir,
+    client_port: u16,
+    peer_port: u16,
+    running: Option<Running>,
+}
+
+impl<'a> Restored<'a> {
+    /// Chooses directories and ports.
+    pub(crate) fn new(cluster: &'a Cluster) -> Self {
+        let place = TempDir::with_prefix("conclave-restored-").unwrap();
+        let [client_port, peer_port] = [(); 2].map(|()| free_port().unwrap());
+        Self { cluster, place, client_port, peer_port, running: None }
+    }
+
+    /// The directories of configuration and data.
+    pub(crate) fn directories(&self) -> [PathBuf; 2] {
+        ["node", "data"].map(|name| self.place.path().join(name))
+    }
+
+    /// The keyfile of the cluster.
+    pub(crate) fn keyfile(&self) -> PathBuf {
+        self.cluster.dir().join("operator/root.keyfile")
+    }
+
+    /// The command that makes the node.
+    pub(crate) fn restore(&self, backup: &Path, keyfile: &Path) -> Program {
+        let [dir, data] = self.directories();
+        let [client, peer] = [self.client_port, self.peer_port].map(|port| port.to_string());
+        let line = self.cluster.conclave(["restore"]).args([backup]).args(["--keyfile"]).args([keyfile]);
+        let line = line.args(["--host", "127.0.0.1", "--dir"]).args([dir]).args(["--data-dir"]).args([data]);
+        line.args(["--client-port", &client, "--peer-port", &peer])
+    }
+
+    /// `conclave server` with the configuration of the node.
+    pub(crate) fn server(&self, more: &[&str]) -> Program {
+        let config = self.directories()[0].join("conclave.toml");
+        let server = Program::new(self.cluster.provision().binary(), self.place.path());
+        server.args(["server", "--config"]).args([config]).args(more)
+    }
+
+    /// Starts the node, again if it runs, and waits until it serves root.
+    pub(crate) fn start(&mut self) {
+        self.start_with(&[]);
+    }
+
+    /// Like [`Self::start`], with settings from environment variables.
+    pub(crate) fn start_with(&mut self, settings: &[(&str, &str)]) {
+        self.running = None;
+        self.running = Some(Running::start(&self.server(&[]).envs(settings.iter().copied()), self.place.path()));
+        until("the restored node to serve", PATIENCE, || {
+            Ok((self.conclave(["secret", "list"]).run()?.code == Some(0)).then_some(()))
+        })
+        .unwrap();
+    }
+
+    /// Does the steps of a page below these headings, with the backups of `place`. The node ends with them.
+    pub(crate) fn follow(&self, page: &str, headings: &[&str], place: &Path) {
+        let provision = self.cluster.provision();
+        let path = format!("{}:/usr/bin:/bin", provision.binary().parent().unwrap().display());
+        let bash = self.finds_this(self.cluster.program("/bin/bash")).envs([("PATH", path)]);
+        let ([dir, data], keyfile) = (self.directories().map(|path| path.display().to_string()), self.keyfile());
+        let (client, peer) = (self.client_port, self.peer_port);
+        let host = format!(
+            "127.0.0.1 --dir {dir} --data-dir {data} --client-port {client} --peer-port {peer} --bind 127.0.0.1"
+        );
+        let serves = "until conclave secret list > /dev/null 2>&1; do sleep 0.2; done";
+        let start = format!("conclave server --config {dir}/conclave.toml & {serves}");
+        let (place, keyfile) = (place.display().to_string(), keyfile.display().to_string());
+        let shown = [
+            ("/mnt/backup", &place),
+            ("root.keyfile", &keyfile),
+            ("node1.example.com", &host),
+            ("systemctl start conclave", &start),
+        ];
+        let adapt =
+            |command: &str| shown.into_iter().fold(command.to_owned(), |text, (shown, real)| text.replace(shown, real));
+        follow(page, headings, bash.in_directory(self.place.path()), adapt);
+    }
+
+    /// `host:port` of the client port.
+    pub(crate) fn address(&self) -> String {
+        format!("127.0.0.1:{}", self.client_port)
+    }
+
+    /// A program of the cluster that finds this node in its place.
+    pub(crate) fn finds_this(&self, program: Program) -> Program {
+        let address = self.address();
+        program.envs([("AWS_ENDPOINT_URL", format!("https://{address}")), ("CONCLAVE_ENDPOINTS", address)])
+    }
+
+    /// `conclave ARGUMENTS` as root of the cluster, at this node.
+    pub(crate) fn conclave<A: AsRef<OsStr>>(&self, arguments: impl IntoIterator<Item = A>) -> Program {
+        self.finds_this(self.cluster.conclave(arguments))
+    }
+
+    /// The root access key of the cluster, at this node.
+    pub(crate) fn signed(&self) -> SignedClient {
+        let variable = |name| self.cluster.variable(name).unwrap();
+        let ca = fs::read_to_string(variable("CONCLAVE_CA")).unwrap();
+        let [id, secret, region] = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_REGION"].map(variable);
+        SignedClient::new(&self.address(), &ca, id, secret, region).unwrap()
+    }
+}
+
+impl Drop for Restored<'_> {
+    fn drop(&mut self) {
+        if let Some(running) = self.running.take().filter(|_| std::thread::panicking()) {
+            let log = format!("--- the restored node\n{}\n", running.log());
+            let _written = std::io::Write::write_all(&mut std::io::stderr(), log.as_bytes());
+        }
+    }
+}

@@ -1,0 +1,88 @@
+//! A terminal, as the person who sits at it sees it.
+
+use std::fs::File;
+use std::io::{Read, Write};
+use std::process::Child;
+use std::sync::{Arc, Mutex};
+
+use rustix::io::ioctl_fionread;
+use rustix::process::Signal;
+use rustix::pty::{OpenptFlags, ioctl_tiocgptpeer, openpt, unlockpt};
+use rustix::termios::{LocalModes, tcgetattr};
+use testkit::process::{Program, signal};
+use testkit::{PATIENCE, until};
+
+/// The last line on the screen, which the test itself writes.
+const ENDED: &str = "the program has ended";
+
+/// A program at a terminal of its own. The program ends when this is dropped.
+pub(crate) struct Terminal {
+    keyboard: File,
+    /// The program's side.
+    line: File,
+    screen: Arc<Mutex<String>>,
+    program: Child,
+}
+
+impl Terminal {
+    pub(crate) fn start(program: &Program) -> Self {
+        let flags = OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC;
+        let keyboard = openpt(flags).unwrap();
+        unlockpt(&keyboard).unwrap();
+        let line = File::from(ioctl_tiocgptpeer(&keyboard, flags).unwrap());
+        let keyboard = File::from(keyboard);
+        let side = || line.try_clone().unwrap();
+        let program = program.command().stdin(side()).stdout(side()).stderr(side()).spawn().unwrap();
+        let screen = Arc::new(Mutex::new(String::new()));
+        std::thread::spawn({
+            let (mut shown, screen) = (keyboard.try_clone().unwrap(), screen.clone());
+            move || {
+                let mut piece = [0; 4096];
+                // Ends with an error when nobody has the program's side any more.
+                while let Ok(read) = shown.read(&mut piece) {
+                    screen.lock().unwrap().push_str(&String::from_utf8_lossy(&piece[..read]));
+                }
+            }
+        });
+        Self { keyboard, line, screen, program }
+    }
+
+    /// Everything that was ever on the screen.
+    pub(crate) fn screen(&self) -> String {
+        self.screen.lock().unwrap().clone()
+    }
+
+    pub(crate) fn shows(&self, text: &str) {
+        until(&format!("{text:?} on the screen"), PATIENCE, || Ok(self.screen().contains(text).then_some(()))).unwrap();
+    }
+
+    pub(crate) fn types(&mut self, text: &str) {
+        self.keyboard.write_all(text.as_bytes()).unwrap();
+    }
+
+    /// Interrupts the program at the terminal, as Ctrl-C does.
+    pub(crate) fn interrupt(&self) {
+        signal(self.program.id(), Signal::INT);
+    }
+
+    /// Returns whether typed characters are shown.
+    pub(crate) fn echoes(&self) -> bool {
+        tcgetattr(&self.line).unwrap().local_modes.contains(LocalModes::ECHO)
+    }
+
+    /// Waits for the end of the program, and until the screen shows all that it wrote; its exit status, and how much
+    /// was typed that it has left to the shell.
+    pub(crate) fn end(&mut self) -> (Option<i32>, u64) {
+        let code = self.program.wait().unwrap().code();
+        self.line.write_all(ENDED.as_bytes()).unwrap();
+        self.shows(ENDED);
+        (code, ioctl_fionread(&self.line).unwrap())
+    }
+}
+
+impl Drop for Terminal {
+    fn drop(&mut self) {
+        signal(self.program.id(), Signal::KILL);
+        let _reaped = self.program.wait();
+    }
+}
