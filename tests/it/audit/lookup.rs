@@ -9,7 +9,7 @@ use testkit::provision::source_root;
 use testkit::{AwsCli, Cluster, Program};
 use uuid::Uuid;
 
-use crate::clients::interop::script;
+use crate::support::python::script;
 
 const READS: &str = "AttributeKey=EventName,AttributeValue=GetSecretValue";
 

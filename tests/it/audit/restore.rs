@@ -8,10 +8,10 @@ use tempfile::TempDir;
 use testkit::s3_server::{BUCKET, PROFILE};
 use testkit::{Canary, Cluster, PATIENCE, StoreServer, until};
 
-use crate::faults::stale_data_dir::{Running, issue_arguments, server};
 use crate::operations::backup::files;
 use crate::operations::restore::backup;
 use crate::support::restored_node::Restored;
+use crate::support::server::{Running, issue_arguments, server};
 
 const NAME: &str = "canary-name-in-the-trail";
 const VALUE: &str = "canary-value-in-the-trail";

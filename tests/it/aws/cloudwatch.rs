@@ -12,7 +12,7 @@ use tempfile::TempDir;
 use testkit::provision::{Provision, source_root};
 use testkit::{Canary, Cluster, PATIENCE, Program, until, until_async};
 
-use crate::faults::stale_data_dir::Running;
+use crate::support::server::Running;
 
 /// A part of names, of a webhook's URL and of messages.
 const CANARY: &str = "canary-of-alarms";

@@ -5,7 +5,7 @@ mod cli_contract;
 mod cli_usability;
 mod console;
 mod failover;
-pub(crate) mod interop;
+mod interop;
 mod kms_tools;
 mod kubernetes;
 mod terraform;

@@ -7,4 +7,4 @@ mod durability;
 pub(crate) mod fsync;
 mod partition;
 mod quorum_loss;
-pub(crate) mod stale_data_dir;
+mod stale_data_dir;

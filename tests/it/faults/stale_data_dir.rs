@@ -1,14 +1,14 @@
 //! A data directory that was put back from an older copy is refused, harms nobody, and is replaced with `--rejoin`.
 
-use std::ffi::OsStr;
 use std::fs;
-use std::path::{Path, PathBuf};
-use std::process::{Child, ExitStatus, Stdio};
+use std::path::Path;
 
 use serde_json::Value;
 use tempfile::TempDir;
 use testkit::process::is_alive;
-use testkit::{Cluster, Node, PATIENCE, Program, until};
+use testkit::{Cluster, PATIENCE, until};
+
+use crate::support::server::{Running, issue_arguments, server};
 
 const OLDER_COPY: &str = "is an older copy of what node";
 
@@ -134,9 +134,9 @@ async fn an_older_copy_and_a_node_that_lags_lose_no_acknowledged_write() {
     let mut put_back = Running::start(&server(&cluster, node.id, &[]), saved.path());
     // One node says that it is an older copy: enough for it to take part in nothing, and not enough to give up.
     until("the doubt", PATIENCE, || Ok(put_back.log().contains("the voters are asked").then_some(()))).unwrap();
-    assert!(put_back.child.try_wait().unwrap().is_none(), "{}", put_back.log());
+    assert!(put_back.ended().is_none(), "{}", put_back.log());
     cluster.restart(leader).unwrap();
-    let ended = until("the older copy to end", PATIENCE, || Ok(put_back.child.try_wait()?)).unwrap();
+    let ended = until("the older copy to end", PATIENCE, || Ok(put_back.ended())).unwrap();
     assert_eq!(ended.code(), Some(1), "{}", put_back.log());
     assert!(put_back.log().contains(OLDER_COPY), "{}", put_back.log());
     cluster.leader(Some(node.id)).await.unwrap();
@@ -159,37 +159,6 @@ fn read(cluster: &Cluster, name: &str) -> Option<String> {
     Some(read.trim_end().to_owned())
 }
 
-fn config(cluster: &Cluster, id: u64) -> PathBuf {
-    cluster.dir().join(format!("nodes/{id}/conclave.toml"))
-}
-
-/// `conclave server` as `dev` runs it.
-pub(crate) fn server(cluster: &Cluster, id: u64, more: &[&str]) -> Program {
-    let config = config(cluster, id);
-    Program::new(cluster.provision().binary(), cluster.dir())
-        .args([OsStr::new("server"), OsStr::new("--config"), config.as_os_str()])
-        .args(more)
-}
-
-/// A node with a new id on the ports and in the directory of one that goes.
-pub(crate) fn issue_arguments(cluster: &Cluster, old: &Node, id: u64) -> Vec<String> {
-    let text = |path: PathBuf| path.to_str().unwrap().to_owned();
-    let port = |address: &str| address.rsplit_once(':').unwrap().1.to_owned();
-    let mut arguments: Vec<String> =
-        ["operator", "issue-node", "--host", "127.0.0.1", "--bind", "127.0.0.1"].map(str::to_owned).into();
-    for (name, value) in [
-        ("--dir", text(cluster.dir().join("operator"))),
-        ("--id", id.to_string()),
-        ("--client-port", port(&old.client_addr)),
-        ("--peer-port", port(&old.peer_addr)),
-        ("--out", text(cluster.dir().join(format!("nodes/{id}")))),
-        ("--data-dir", text(old.data_dir.clone())),
-    ] {
-        arguments.extend([name.to_owned(), value]);
-    }
-    arguments
-}
-
 fn copy(from: &Path, to: &Path) {
     fs::create_dir_all(to).unwrap();
     for entry in fs::read_dir(from).unwrap() {
@@ -206,37 +175,4 @@ fn copy(from: &Path, to: &Path) {
 fn put_back(saved: &Path, dir: &Path) {
     fs::remove_dir_all(dir).unwrap();
     copy(saved, dir);
-}
-
-/// A server that `dev` knows nothing of, with its log in a file.
-pub(crate) struct Running {
-    child: Child,
-    log: PathBuf,
-}
-
-impl Running {
-    pub(crate) fn start(program: &Program, logs: &Path) -> Self {
-        let log = logs.join("server.log");
-        let stderr = fs::File::create(&log).unwrap();
-        let mut command = program.command();
-        let child = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(stderr).spawn().unwrap();
-        Self { child, log }
-    }
-
-    /// The status, once the server has ended by itself.
-    pub(crate) fn ended(&mut self) -> Option<ExitStatus> {
-        self.child.try_wait().unwrap()
-    }
-
-    pub(crate) fn log(&self) -> String {
-        fs::read_to_string(&self.log).unwrap()
-    }
-}
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        // The process may have ended by itself.
-        let _ended = self.child.kill();
-        let _status = self.child.wait();
-    }
 }

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use testkit::provision::source_root;
 use testkit::{Cluster, PATIENCE, Program, free_port, until, until_async};
 
-use crate::faults::stale_data_dir::Running;
+use crate::support::server::Running;
 
 /// A part of the secret's name, its value and a user's name.
 const CANARY: &str = "canary-of-metrics";

@@ -9,8 +9,8 @@ use serde_json::Value;
 use testkit::provision::source_root;
 use testkit::{Cluster, Program};
 
-use crate::clients::interop::script;
 use crate::operations::restore::backup;
+use crate::support::python::script;
 use crate::support::restored_node::Restored;
 
 /// The place in the text files of an archive where its directory's path belongs.

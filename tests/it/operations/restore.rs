@@ -12,11 +12,11 @@ use tempfile::TempDir;
 use testkit::s3_server::{BUCKET, PROFILE};
 use testkit::{Cluster, PATIENCE, SignedClient, StoreServer, until};
 
-use crate::faults::stale_data_dir::{Running, server};
 use crate::operations::backup::files;
 use crate::operations::certificates::count;
 use crate::support::bulk;
 use crate::support::restored_node::Restored;
+use crate::support::server::{Running, server};
 
 /// Users with an access key and a session each; `CONCLAVE_TEST_RESTORED_KEYS` makes them more.
 const USERS: usize = 4;

@@ -17,7 +17,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
-use crate::clients::interop::{generate, script};
+use crate::support::python::{generate, script};
 
 /// Rotations of each secret; the leader dies in every second one. `CONCLAVE_TEST_ROTATIONS` says otherwise.
 const ROTATIONS: usize = 2;

@@ -9,7 +9,7 @@ use tempfile::TempDir;
 use testkit::provision::source_root;
 use testkit::{Cluster, Program};
 
-use crate::clients::interop::generate;
+use crate::support::python::generate;
 
 /// The folder of Debian's libraries for Go.
 const GO_LIBRARIES: &str = "/usr/share/gocode";

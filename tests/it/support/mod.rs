@@ -5,5 +5,7 @@ pub(crate) mod frontends;
 pub(crate) mod languages;
 pub(crate) mod load;
 pub(crate) mod manual_cluster;
+pub(crate) mod python;
 pub(crate) mod restored_node;
+pub(crate) mod server;
 pub(crate) mod terminal;

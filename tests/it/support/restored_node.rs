@@ -8,7 +8,7 @@ use tempfile::TempDir;
 use testkit::{Cluster, PATIENCE, Program, SignedClient, free_port, until};
 
 use crate::docs::follow;
-use crate::faults::stale_data_dir::Running;
+use crate::support::server::Running;
 
 /// The node. It has the clients of the cluster that the backup is of.
 pub(crate) struct Restored<'a> {

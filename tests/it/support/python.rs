@@ -1,0 +1,47 @@
+//! The Python client programs, and the gRPC code that they import.
+
+use std::fs;
+use std::path::Path;
+
+use anyhow::Result;
+use tempfile::TempDir;
+use testkit::Cluster;
+use testkit::provision::source_root;
+
+/// A program of `clients/python`.
+pub(crate) fn script(name: &str) -> String {
+    source_root().join("tests/clients/python").join(name).display().to_string()
+}
+
+/// Generates the Python code of `proto/`, as any user would with plain protoc.
+pub(crate) fn generate(cluster: &Cluster) -> Result<TempDir> {
+    let out = tempfile::tempdir()?;
+    let proto = source_root().join("proto");
+    let path = out.path().display().to_string();
+    let compiler = cluster.python(&["-m", "grpc_tools.protoc"])?.in_directory(&proto);
+    compiler
+        .args(["-I.", &format!("--python_out={path}"), &format!("--grpc_python_out={path}")])
+        .args(client_files(&proto)?)
+        .run()?
+        .success()?;
+    Ok(out)
+}
+
+/// The files of `proto/` that clients use.
+fn client_files(proto: &Path) -> Result<Vec<String>> {
+    let files = [
+        "conclave/secrets/v1/secrets.proto",
+        "conclave/keys/v1/keys.proto",
+        "conclave/identity/v1/identity.proto",
+        "conclave/identity/v1/mfa_devices.proto",
+        "conclave/identity/v1/oidc_providers.proto",
+        "conclave/identity/v1/sessions.proto",
+        "conclave/cluster/v1/cluster.proto",
+        "conclave/rotator/v1/rotator.proto",
+        "conclave/audit/v1/audit.proto",
+    ];
+    for file in files {
+        fs::metadata(proto.join(file))?;
+    }
+    Ok(files.map(str::to_owned).to_vec())
+}
