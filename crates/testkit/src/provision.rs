@@ -1,25 +1,29 @@
-//! The programs and interpreters that `cargo xtask test` provides, by environment variables.
+//! Locates the `conclave` binary and the tools that `cargo xtask test` installs.
 
-use std::env;
 use std::path::{Path, PathBuf};
+use std::{env, fs};
 
 use anyhow::{Context, Result};
 
 /// The `conclave` binary under test.
 pub const BINARY_VARIABLE: &str = "CONCLAVE_BIN";
-/// The Python interpreter of the environment with boto3, awscli and grpcio.
-pub const PYTHON_VARIABLE: &str = "CONCLAVE_TEST_PYTHON";
-/// The JavaScript interpreter, with AWS's SDK in `node_modules` beside it.
-pub const NODE_VARIABLE: &str = "CONCLAVE_TEST_NODE";
-/// The AWS CLI 2. The first one belongs to the Python environment.
-pub const AWS_CLI_VARIABLE: &str = "CONCLAVE_TEST_AWS_CLI";
-/// The Go compiler. The libraries of its programs are those of Debian.
-pub const GO_VARIABLE: &str = "CONCLAVE_TEST_GO";
-/// The strace program.
-pub const STRACE_VARIABLE: &str = "CONCLAVE_TEST_STRACE";
+/// A directory with one symbolic link per installed tool. `tests/README.md` lists the names.
+pub const TOOLS_VARIABLE: &str = "CONCLAVE_TEST_TOOLS";
 
-/// The library that gives a program another time.
-pub const FAKETIME_VARIABLE: &str = "CONCLAVE_TEST_FAKETIME";
+/// Returns the path of an installed tool: a program, a library or a directory.
+///
+/// # Errors
+/// If [`TOOLS_VARIABLE`] has no link with this name, or the link is dangling.
+pub fn tool(name: &str) -> Result<PathBuf> {
+    let directory = env::var_os(TOOLS_VARIABLE).map(PathBuf::from);
+    // Follows exactly one link. Python and Node.js are links themselves, and their packages are found next to those.
+    let path = directory.and_then(|directory| Some(directory.join(fs::read_link(directory.join(name)).ok()?)));
+    path.filter(|path| path.exists()).with_context(|| missing(name))
+}
+
+fn missing(tool: &str) -> String {
+    format!("{TOOLS_VARIABLE} does not provide `{tool}`: run the tests with `cargo xtask test`")
+}
 
 /// Paths of the programs that tests run.
 #[derive(Clone, Debug)]
@@ -44,12 +48,12 @@ impl Provision {
         })?;
         Ok(Self {
             binary,
-            python: file(PYTHON_VARIABLE),
-            node: file(NODE_VARIABLE),
-            aws_cli: file(AWS_CLI_VARIABLE),
-            go: file(GO_VARIABLE),
-            strace: file(STRACE_VARIABLE),
-            faketime: file(FAKETIME_VARIABLE),
+            python: tool("python").ok(),
+            node: tool("node").ok(),
+            aws_cli: tool("aws-cli").ok(),
+            go: tool("go").ok(),
+            strace: tool("strace").ok(),
+            faketime: tool("faketime").ok(),
         })
     }
 
@@ -67,61 +71,49 @@ impl Provision {
     /// The Python interpreter.
     ///
     /// # Errors
-    /// When [`PYTHON_VARIABLE`] names no file.
+    /// If the tool is not installed.
     pub fn python(&self) -> Result<&Path> {
-        self.python.as_deref().with_context(|| {
-            format!("{PYTHON_VARIABLE} does not name a Python with boto3: run the tests with `cargo xtask test`")
-        })
+        self.python.as_deref().with_context(|| missing("python"))
     }
 
     /// The JavaScript interpreter.
     ///
     /// # Errors
-    /// When [`NODE_VARIABLE`] names no file.
+    /// If the tool is not installed.
     pub fn node(&self) -> Result<&Path> {
-        self.node.as_deref().with_context(|| {
-            format!("{NODE_VARIABLE} does not name a Node.js with AWS's SDK: run the tests with `cargo xtask test`")
-        })
+        self.node.as_deref().with_context(|| missing("node"))
     }
 
-    /// The AWS CLI 2.
+    /// The AWS CLI version 2. Version 1 is part of the Python environment.
     ///
     /// # Errors
-    /// When [`AWS_CLI_VARIABLE`] names no file.
+    /// If the tool is not installed.
     pub fn aws_cli(&self) -> Result<&Path> {
-        self.aws_cli.as_deref().with_context(|| {
-            format!("{AWS_CLI_VARIABLE} does not name the AWS CLI 2: run the tests with `cargo xtask test`")
-        })
+        self.aws_cli.as_deref().with_context(|| missing("aws-cli"))
     }
 
-    /// The Go compiler.
+    /// The Go compiler. Test programs use Debian's Go libraries.
     ///
     /// # Errors
-    /// When [`GO_VARIABLE`] names no file.
+    /// If the tool is not installed.
     pub fn go(&self) -> Result<&Path> {
-        self.go
-            .as_deref()
-            .with_context(|| format!("{GO_VARIABLE} does not name Go: run the tests with `cargo xtask test`"))
+        self.go.as_deref().with_context(|| missing("go"))
     }
 
     /// The strace program.
     ///
     /// # Errors
-    /// When [`STRACE_VARIABLE`] names no file.
+    /// If the tool is not installed.
     pub fn strace(&self) -> Result<&Path> {
-        self.strace
-            .as_deref()
-            .with_context(|| format!("{STRACE_VARIABLE} does not name strace: run the tests with `cargo xtask test`"))
+        self.strace.as_deref().with_context(|| missing("strace"))
     }
 
     /// Variables by which a program has a clock that is so many days ahead. Its timers stay as they are.
     ///
     /// # Errors
-    /// When [`FAKETIME_VARIABLE`] names no file.
+    /// If the tool is not installed.
     pub fn days_ahead(&self, days: u32) -> Result<[(&'static str, String); 3]> {
-        let library = self.faketime.as_deref().with_context(|| {
-            format!("{FAKETIME_VARIABLE} does not name libfaketime: run the tests with `cargo xtask test`")
-        })?;
+        let library = self.faketime.as_deref().with_context(|| missing("faketime"))?;
         Ok([
             ("LD_PRELOAD", library.display().to_string()),
             ("FAKETIME", format!("+{days}d")),

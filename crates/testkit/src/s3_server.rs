@@ -19,8 +19,6 @@ use crate::databases::write_certificates;
 use crate::ports::free_ports;
 use crate::wait::{PATIENCE, until_async};
 
-/// The program of SeaweedFS.
-pub const STORE_VARIABLE: &str = "CONCLAVE_TEST_S3";
 /// The bucket.
 pub const BUCKET: &str = "backup";
 /// The profile in [`StoreServer::aws_config`].
@@ -58,10 +56,7 @@ impl StoreServer {
     /// # Errors
     /// When the software is missing, or does not start.
     pub async fn start() -> Result<Self> {
-        let program = std::env::var_os(STORE_VARIABLE).map(PathBuf::from).filter(|program| program.is_file());
-        let program = program.with_context(|| {
-            format!("{STORE_VARIABLE} does not name the program of SeaweedFS: run the tests with `cargo xtask test`")
-        })?;
+        let program = crate::tool("seaweedfs")?;
         let dir = TempDir::with_prefix("conclave-store-")?;
         let ca = write_certificates(dir.path())?;
         let port = free_ports(u16::try_from(PORTS.len())?)?;

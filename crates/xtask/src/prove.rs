@@ -19,8 +19,8 @@ const BEFORE_SYNC: &str = "unsafe-acknowledge-before-sync";
 const LINEARIZABILITY_TEST: &str = "every_secret_is_one_copy_while_nodes_die_pause_and_are_cut_off";
 /// The text that the test prints when it has found a violation, and not another failure.
 const VIOLATION: &str = "NOT LINEARIZABLE";
-/// Seeds that are tried until one shows the fault.
-const SEEDS: &str = "10";
+/// The test runs two seeds per unit of scale, and stops at the first violation.
+const SCALE: u16 = 5;
 
 #[derive(Debug, Args)]
 pub(crate) struct ProveArgs {
@@ -58,17 +58,17 @@ fn linearizability(feature: &str, fault: Option<&str>) -> Result<()> {
     let test = test.args(["--features", "tests/clusters", "--test", "it"]);
     test.clone().args(["--no-run"]).run()?;
     let test = match fault {
-        Some(fault) => test.env("CONCLAVE_TEST_LINEARIZABILITY_FAULT", fault),
+        Some(fault) => test.env("CONCLAVE_TEST_FAULT", fault),
         None => test,
     };
     let (passed, printed) = test
         .args(["--", LINEARIZABILITY_TEST, "--nocapture"])
         .env("CONCLAVE_BIN", binary)
-        .env("CONCLAVE_TEST_LINEARIZABILITY_SEED", "1")
-        .env("CONCLAVE_TEST_LINEARIZABILITY_RUNS", SEEDS)
+        .env("CONCLAVE_TEST_SEED", "1")
+        .env(crate::test::SCALE, SCALE.to_string())
         .capture()?;
     ensure!(printed.contains(LINEARIZABILITY_TEST), "linearizability: there is no such test\n{printed}");
-    ensure!(!passed, "linearizability: {SEEDS} runs pass with {feature}\n{printed}");
+    ensure!(!passed, "linearizability: all seeds pass with {feature}\n{printed}");
     let (_, found) = printed.split_once(VIOLATION).with_context(|| {
         format!("linearizability: with {feature} a run fails, but not because of a violation\n{printed}")
     })?;

@@ -55,28 +55,23 @@ const MYSQL: CondaPackage = CondaPackage { name: "mysql-server=9", folder: "mysq
 pub(crate) const OLDER_DATABASES: [OlderDatabase; 5] = [
     OlderDatabase {
         package: CondaPackage { name: "postgresql=17", folder: "postgres-17", program: "postgres" },
-        variable: "CONCLAVE_TEST_POSTGRES",
-        tests: "postgres",
+        name: "postgres",
     },
     OlderDatabase {
         package: CondaPackage { name: "postgresql=16", folder: "postgres-16", program: "postgres" },
-        variable: "CONCLAVE_TEST_POSTGRES",
-        tests: "postgres",
+        name: "postgres",
     },
     OlderDatabase {
         package: CondaPackage { name: "postgresql=15", folder: "postgres-15", program: "postgres" },
-        variable: "CONCLAVE_TEST_POSTGRES",
-        tests: "postgres",
+        name: "postgres",
     },
     OlderDatabase {
         package: CondaPackage { name: "mysql-server=8.4", folder: "mysql-8.4", program: "mysqld" },
-        variable: "CONCLAVE_TEST_MYSQL",
-        tests: "mysql",
+        name: "mysql",
     },
     OlderDatabase {
         package: CondaPackage { name: "mysql-server=8.0", folder: "mysql-8.0", program: "mysqld" },
-        variable: "CONCLAVE_TEST_MYSQL",
-        tests: "mysql",
+        name: "mysql",
     },
 ];
 
@@ -96,10 +91,8 @@ pub(crate) struct CondaPackage {
 pub(crate) struct OlderDatabase {
     /// The package.
     pub(crate) package: CondaPackage,
-    /// The variable that names the folder of the server's programs.
-    pub(crate) variable: &'static str,
-    /// A word that the names of the database's tests have.
-    pub(crate) tests: &'static str,
+    /// The name of the database in the tools directory. The names of its tests contain this word.
+    pub(crate) name: &'static str,
 }
 /// SeaweedFS in conda-forge, an S3-compatible store. Other versions have other options.
 const SEAWEEDFS_PACKAGE: &str = "seaweedfs=4.18";

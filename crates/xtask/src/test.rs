@@ -1,9 +1,11 @@
 //! `cargo xtask test`.
 
+use std::fs;
+use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::thread::available_parallelism;
 
-use anyhow::{Result, anyhow, bail};
+use anyhow::{Context, Result, anyhow, bail};
 use clap::Args;
 
 use crate::provision;
@@ -63,6 +65,8 @@ const MONGODB: &str = "rotators/real-mongodb";
 const FEATURES: [&str; 7] = [CLUSTERS, SOFTHSM, POSTGRES, PGBOUNCER, MARIADB, MYSQL, MONGODB];
 /// The variable that chooses versions of databases: `newest`, or `all`.
 const DATABASES: &str = "CONCLAVE_TEST_DATABASES";
+/// The variable that multiplies the size of tests.
+pub(crate) const SCALE: &str = "CONCLAVE_TEST_SCALE";
 /// The tests of clusters that rotate passwords there.
 const POSTGRES_TESTS: &[&str] =
     &["rotation::rotators::databases_", "rotation::rotators::postgres_", "rotation::applications::"];
@@ -73,7 +77,12 @@ const MONGODB_TESTS: &[&str] = &["clients::kms_tools::mongodb_", "rotation::rota
 /// The module of the crate `rotators`; no test of clusters has a MySQL.
 const MYSQL_TESTS: &[&str] = &["mysql::"];
 /// The tests that need an S3-compatible store.
-const STORE_TESTS: &[&str] = &["operations::backup::stores_"];
+const STORE_TESTS: &[&str] = &[
+    "audit::restore::trail_is_restored_from_a_bucket_",
+    "operations::backup::stores_",
+    "operations::backup::versioned_bucket_",
+    "operations::restore::restore_accepts_one_object_",
+];
 /// The tests that need rsyslog.
 const RSYSLOG_TESTS: &[&str] = &["audit::sinks::rsyslog_"];
 /// The module of the tests that need Prometheus.
@@ -273,33 +282,47 @@ impl Provided {
         Ok(provided)
     }
 
-    fn to(&self, step: Step, binary: &Path) -> Step {
-        let programs = [
-            ("CONCLAVE_TEST_PYTHON", &self.python),
-            ("CONCLAVE_TEST_NODE", &self.javascript),
-            ("CONCLAVE_TEST_AWS_CLI", &self.aws_cli),
-            ("CONCLAVE_TEST_GO", &self.go),
-            ("CONCLAVE_TEST_STRACE", &self.strace),
-            ("CONCLAVE_TEST_RSYSLOG", &self.rsyslog),
-            ("CONCLAVE_TEST_FAKETIME", &self.faketime),
-            ("CONCLAVE_TEST_CHROMIUM", &self.chromium),
-            ("CONCLAVE_TEST_SOFTHSM", &self.softhsm),
-            ("CONCLAVE_TEST_POSTGRES", &self.postgres),
-            ("CONCLAVE_TEST_PGBOUNCER", &self.pgbouncer),
-            ("CONCLAVE_TEST_MARIADB", &self.mariadb),
-            ("CONCLAVE_TEST_MYSQL", &self.mysql),
-            ("CONCLAVE_TEST_MONGODB", &self.mongodb),
-            ("CONCLAVE_TEST_S3", &self.seaweedfs),
-            ("CONCLAVE_TEST_PROMETHEUS", &self.prometheus),
-            ("CONCLAVE_TEST_TERRAFORM", &self.terraform),
-            ("CONCLAVE_TEST_SOPS", &self.sops),
-            ("CONCLAVE_TEST_KUBERNETES", &self.kubernetes),
-            ("CONCLAVE_TEST_DEBIAN", &self.debian),
+    /// Fills `directory` with one symbolic link per tool, as `testkit::tool` expects. `replacement` overrides one tool.
+    fn link(&self, directory: &Path, replacement: Option<(&str, &PathBuf)>) -> Result<()> {
+        let tools = [
+            ("python", &self.python),
+            ("node", &self.javascript),
+            ("aws-cli", &self.aws_cli),
+            ("go", &self.go),
+            ("strace", &self.strace),
+            ("rsyslog", &self.rsyslog),
+            ("faketime", &self.faketime),
+            ("chromium", &self.chromium),
+            ("softhsm", &self.softhsm),
+            ("postgres", &self.postgres),
+            ("pgbouncer", &self.pgbouncer),
+            ("mariadb", &self.mariadb),
+            ("mysql", &self.mysql),
+            ("mongodb", &self.mongodb),
+            ("seaweedfs", &self.seaweedfs),
+            ("prometheus", &self.prometheus),
+            ("terraform", &self.terraform),
+            ("sops", &self.sops),
+            ("kubernetes", &self.kubernetes),
+            ("debian", &self.debian),
         ];
-        programs.into_iter().fold(step.env("CONCLAVE_BIN", binary), |step, (name, program)| match program {
-            Some(program) => step.env(name, program),
-            None => step,
-        })
+        fs::create_dir_all(directory)?;
+        for (name, path) in tools {
+            let path = replacement.filter(|(replaced, _)| *replaced == name).map(|(_, path)| path).or(path.as_ref());
+            let link = directory.join(name);
+            let current = fs::read_link(&link).ok();
+            // Another test run may be using the link.
+            if current.as_ref() == path {
+                continue;
+            }
+            if current.is_some() {
+                fs::remove_file(&link)?;
+            }
+            if let Some(path) = path {
+                symlink(path, &link).with_context(|| format!("cannot create {}", link.display()))?;
+            }
+        }
+        Ok(())
     }
 
     /// The features that the workspace is built with.
@@ -360,17 +383,22 @@ impl Built {
     pub(crate) fn run(&self) -> Result<()> {
         let Self { target, compiler, provided, .. } = self;
         let (binary, filter) = (target.join("debug/conclave"), self.filter.as_deref());
-        let prepared = |step| compiler.to(provided.to(step, &binary));
+        let prepared =
+            |step: Step, tools: &Path| compiler.to(step).env("CONCLAVE_BIN", &binary).env("CONCLAVE_TEST_TOOLS", tools);
+        let tools = target.join("test-tools");
+        provided.link(&tools, None)?;
         if exists("cargo-nextest", "--version") {
-            prepared(nextest(filter, provided)).run()?;
+            prepared(nextest(filter, provided), &tools).run()?;
         } else {
             for step in libtest(filter, provided) {
-                prepared(step).run()?;
+                prepared(step, &tools).run()?;
             }
         }
         for older in provision::OLDER_DATABASES.iter().filter(|_| self.has_older_databases) {
             let programs = provision::conda_package(target, &older.package)?;
-            prepared(of_database(older.tests, filter, provided)).env(older.variable, programs).run()?;
+            let tools = target.join("test-tools-older");
+            provided.link(&tools, Some((older.name, &programs)))?;
+            prepared(of_database(older.name, filter, provided), &tools).run()?;
         }
         provided.skipped.iter().try_for_each(|(tests, why)| {
             let tests = tests.iter().map(|tests| format!("{tests}*")).collect::<Vec<_>>().join(", ");
@@ -391,8 +419,7 @@ fn has_older_databases() -> Result<bool> {
 /// The tests of rotators with this word in their names, and with the filter.
 fn of_database(tests: &str, filter: Option<&str>, provided: &Provided) -> Step {
     if exists("cargo-nextest", "--version") {
-        let step = Step::cargo("test").args(["nextest", "run", "--workspace", "--locked", "--features"]);
-        let step = step.args([provided.features()]);
+        let step = nextest_run(provided);
         return step.args(["--filterset", &format!("package(rotators) and test({tests})")]).args(filter);
     }
     // It takes one filter.
@@ -400,9 +427,15 @@ fn of_database(tests: &str, filter: Option<&str>, provided: &Provided) -> Step {
     crates
 }
 
-fn nextest(filter: Option<&str>, provided: &Provided) -> Step {
+/// The arguments that all nextest runs share. A scaled run uses the `long` profile, which has no timeout.
+fn nextest_run(provided: &Provided) -> Step {
+    let is_scaled = std::env::var_os(SCALE).is_some_and(|scale| scale != "1");
     let step = Step::cargo("test").args(["nextest", "run", "--workspace", "--locked", "--features"]);
-    let step = step.args([provided.features()]);
+    step.args([provided.features()]).args(is_scaled.then_some("--profile=long"))
+}
+
+fn nextest(filter: Option<&str>, provided: &Provided) -> Step {
+    let step = nextest_run(provided);
     let skipped: Vec<String> = provided.skipped().map(|tests| format!("test(/^{tests}/)")).collect();
     // Tests of clusters wait for half of their time; `.config/nextest.toml` bounds each kind.
     let processors = available_parallelism().map_or(1, usize::from);

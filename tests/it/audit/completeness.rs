@@ -10,7 +10,7 @@ use anyhow::{Context, Result, bail};
 use proto::audit::v1::audit_client::AuditClient;
 use proto::audit::v1::{LookupAttribute, SearchEventsRequest};
 use serde_json::{Value, json};
-use testkit::{Cluster, Node, PATIENCE, SignedClient, SmallDisk, Strace, requests, until, until_async};
+use testkit::{Cluster, Node, PATIENCE, SignedClient, SmallDisk, Strace, requests, scaled, until, until_async};
 use tokio::task::JoinSet;
 use tonic::Code;
 use uuid::Uuid;
@@ -21,7 +21,7 @@ use crate::support::bulk::SHORT_LOG;
 
 const SECRET: &str = "recorded";
 const READERS: usize = 8;
-/// Crashes of the node that is read from; `CONCLAVE_TEST_RECORDED_CRASHES` makes them more.
+/// Crashes of the node that is read from.
 const CRASHES: usize = 5;
 /// Values that it gives before each.
 const READS: usize = 150;
@@ -29,7 +29,7 @@ const READS: usize = 150;
 const WATCHED_READS: usize = 100;
 const SMALL_DISK_BYTES: u64 = 24 << 20;
 
-/// Requests of all kinds; `CONCLAVE_TEST_RECORDED_REQUESTS` makes them more.
+/// Requests of all kinds.
 const REQUESTS: usize = 400;
 const SENDERS: usize = 4;
 
@@ -49,11 +49,6 @@ async fn read_until_it_ends(cluster: &Cluster, node: u64, answered: &Answered) -
         });
     }
     Ok(readers)
-}
-
-/// The number in a variable, or another one.
-fn number(variable: &str, otherwise: usize) -> usize {
-    std::env::var(variable).map_or(otherwise, |number| number.parse().unwrap())
 }
 
 /// Gives each event with an attribute that a node finds in the trail.
@@ -143,7 +138,7 @@ impl Senders {
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_request_is_counted_however_it_ends() {
-    let requests = number("CONCLAVE_TEST_RECORDED_REQUESTS", REQUESTS);
+    let requests = scaled(REQUESTS);
     let cluster = Cluster::start(1).unwrap();
     let node = cluster.ids().unwrap()[0];
     let root = cluster.signed(node).unwrap();
@@ -186,7 +181,7 @@ async fn every_value_that_was_given_is_recorded_though_its_node_is_killed() {
     let create = requests::create_secret(SECRET, &Uuid::new_v4().to_string(), "value");
     cluster.secrets(leader).unwrap().create_secret(create).await.unwrap();
     let answered = Answered::default();
-    for _ in 0..number("CONCLAVE_TEST_RECORDED_CRASHES", CRASHES) {
+    for _ in 0..scaled(CRASHES) {
         kill_while_it_gives_values(&cluster, victim, &answered).await.unwrap();
     }
 
@@ -217,7 +212,7 @@ async fn a_second_machine_records_the_reads_that_a_killed_leader_or_follower_has
     let create = requests::create_secret(SECRET, &Uuid::new_v4().to_string(), "value");
     cluster.secrets(leader).unwrap().create_secret(create).await.unwrap();
     let answered = Answered::default();
-    for crash in 1..=number("CONCLAVE_TEST_RECORDED_CRASHES", CRASHES) {
+    for crash in 1..=scaled(CRASHES) {
         if crash % 2 == 0 {
             lead(&cluster, victim).await.unwrap();
         }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::net::{Ipv4Addr, TcpStream};
 use std::os::unix::fs::PermissionsExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Child, Stdio};
 use std::time::SystemTime;
 
@@ -14,13 +14,11 @@ use net::pki::CertificateAuthority;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use testkit::process::signal;
-use testkit::{Cluster, PATIENCE, Program, free_port, until, until_async};
+use testkit::{Cluster, PATIENCE, Program, free_port, tool, until, until_async};
 use types::{AccountId, ClusterId};
 
 use crate::docs::example;
 
-/// The directory into which Debian's packages of rsyslog are unpacked.
-const RSYSLOG_VARIABLE: &str = "CONCLAVE_TEST_RSYSLOG";
 /// A name that the documented configuration permits.
 const PERMITTED: &str = "node1.conclave.example.com";
 const SECRET_VALUE: &str = "canary-of-the-syslog-sink";
@@ -30,7 +28,7 @@ struct Rsyslog(Child);
 
 impl Rsyslog {
     fn start(home: &Path, port: u16) -> Self {
-        let root = PathBuf::from(std::env::var_os(RSYSLOG_VARIABLE).unwrap());
+        let root = tool("rsyslog").unwrap();
         let libraries = root.join(format!("usr/lib/{}-linux-gnu", std::env::consts::ARCH));
         let config = example("deploy/audit-sinks.md", "rsyslog", "text")
             .replace("/etc/rsyslog.d/tls", &home.display().to_string())

@@ -10,13 +10,13 @@ use proto::monitoring::v1::monitoring_client::MonitoringClient;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use testkit::provision::{Provision, source_root};
-use testkit::{Canary, Cluster, PATIENCE, Program, until, until_async};
+use testkit::{Canary, Cluster, PATIENCE, Program, scaled, until, until_async};
 
 use crate::support::server::Running;
 
 /// A part of names, of a webhook's URL and of messages.
 const CANARY: &str = "canary-of-alarms";
-/// Kills of the leader. `CONCLAVE_TEST_ALARM_KILLS` says otherwise.
+/// Kills of the leader.
 const KILLS: u64 = 3;
 /// Time for a request to become a point, and for its period to end.
 const EVALUATION: Duration = Duration::from_secs(180);
@@ -225,7 +225,7 @@ async fn each_change_is_told_under_one_id_while_leaders_die() {
         receivers.webhook()
     );
     shell(&cluster, &setup).success().unwrap();
-    let kills = std::env::var("CONCLAVE_TEST_ALARM_KILLS").map_or(KILLS, |number| number.parse().unwrap());
+    let kills = scaled(KILLS);
     for round in 0..kills {
         let leader = cluster.leader(None).await.unwrap();
         let request = SetAlarmStateRequest {

@@ -19,11 +19,11 @@ use net::pki::{CertificateAuthority, PrivateKeyPem};
 use serde_json::{Value, json};
 use testkit::provision::source_root;
 use testkit::signed_client::Answer;
-use testkit::{Canary, Cluster, SignedClient};
+use testkit::{Canary, Cluster, SignedClient, scaled};
 
 use crate::encryption::plaintext_leaks::expect_clean;
 
-/// Number of times that the sessions of a role are revoked; `CONCLAVE_TEST_ENDED_SESSIONS` names another one.
+/// Number of times that the sessions of a role are revoked.
 const REVOCATIONS: usize = 20;
 const READ: &str = r#"{"Version":"2012-10-17","Statement":{"Effect":"Allow","Resource":"*",
     "Action":["secretsmanager:GetSecretValue","sts:AssumeRole"]}}"#;
@@ -112,15 +112,11 @@ async fn get(client: &SignedClient) -> String {
     client.call("GetSecretValue", &json!({"SecretId": "db"})).await.unwrap().error_code()
 }
 
-fn revocations() -> usize {
-    std::env::var("CONCLAVE_TEST_ENDED_SESSIONS").ok().and_then(|text| text.parse().ok()).unwrap_or(REVOCATIONS)
-}
-
 async fn revoked_at_once(cluster: &Cluster, account: &str, user: &SignedClient) {
     role(cluster, "app", json!({"Effect": "Allow", "Principal": {"AWS": account}, "Action": "sts:AssumeRole"})).await;
     let arn = format!("arn:aws:iam::{account}:role/app");
     let sessions = cluster.client().unwrap().sessions();
-    for turn in 0..revocations() {
+    for turn in 0..scaled(REVOCATIONS) {
         let begun = user.sts("AssumeRole", &[("RoleArn", arn.as_str()), ("RoleSessionName", "night")]).await.unwrap();
         assert!(begun.status.is_success(), "{}", begun.body);
         let clients = in_session(cluster, &begun);

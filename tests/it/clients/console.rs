@@ -7,23 +7,23 @@ use std::path::Path;
 use client::{CreateSecret, PutSecretValue, SecretValue, UpdateSecret};
 use serde_json::{Value, json};
 use testkit::provision::source_root;
-use testkit::{Canary, Cluster};
+use testkit::settings::scale;
+use testkit::{Canary, Cluster, scaled, tool};
 use tokio::task::JoinSet;
 use types::ErrorCode;
 
 /// A part of values and passwords.
 const CANARY: &str = "canary-of-the-console";
-/// Secrets in the long list. `CONCLAVE_TEST_CONSOLE_SECRETS` says otherwise.
+/// Secrets in the long list.
 const MANY: usize = 1_020;
-/// Distance between the random principals whose access is compared with `policy explain`. `CONCLAVE_TEST_CONSOLE_EVERY`
-/// says otherwise.
+/// Distance between the random principals whose access is compared with `policy explain`. The scale divides it.
 const EVERY: usize = 3;
 
 /// Runs a script, and then searches the data and the logs of the nodes for the canary.
 fn in_browser(mut cluster: Cluster, script: &str, arguments: &[&str]) -> Value {
     let screens = Path::new(env!("CARGO_TARGET_TMPDIR")).join("console");
     std::fs::create_dir_all(&screens).unwrap();
-    let chromium = std::env::var_os("CONCLAVE_TEST_CHROMIUM").expect("run the tests with `cargo xtask test`");
+    let chromium = tool("chromium").unwrap();
     let script = source_root().join("tests/clients/javascript/console").join(script).display().to_string();
     let provision = cluster.provision();
     let variables = [
@@ -68,8 +68,7 @@ fn browser_keeps_texts_as_texts_and_other_sites_out() {
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
 fn browser_lists_who_can_read_and_has_one_session_on_all_nodes() {
-    let every = std::env::var("CONCLAVE_TEST_CONSOLE_EVERY").map_or(EVERY, |every| every.parse().unwrap());
-    assert!(every > 0, "CONCLAVE_TEST_CONSOLE_EVERY is 1 or more");
+    let every = EVERY.div_ceil(scale().into());
     in_browser(Cluster::start(3).unwrap(), "access.cjs", &[&every.to_string()]);
 }
 
@@ -82,7 +81,7 @@ fn browser_finds_every_page_accessible() {
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
 fn browser_pages_through_many_secrets() {
-    let count = std::env::var("CONCLAVE_TEST_CONSOLE_SECRETS").map_or(MANY, |count| count.parse().unwrap());
+    let count = scaled(MANY);
     let cluster = Cluster::start(1).unwrap();
     tokio::runtime::Runtime::new().unwrap().block_on(async {
         let (client, mut writers) = (cluster.client().unwrap(), JoinSet::new());

@@ -1,14 +1,11 @@
 //! Third-party programs that keep their keys in the cluster's KMS, unmodified.
 
-use std::{env, fs};
+use std::fs;
 
 use serde_json::Value;
-use testkit::Cluster;
 use testkit::databases::{DatabaseServer, MASTER, MASTER_PASSWORD, Software};
 use testkit::provision::source_root;
-
-/// The path of the sops binary.
-const SOPS_VARIABLE: &str = "CONCLAVE_TEST_SOPS";
+use testkit::{Cluster, tool};
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
@@ -19,7 +16,7 @@ fn sops_decrypts_after_rotation_and_not_with_a_disabled_key() {
     let kms =
         |arguments: &[&str]| cluster.aws(&[&["kms"], arguments].concat()).unwrap().run().unwrap().success().unwrap();
     let sops = |arguments: &[&str]| {
-        let sops = cluster.program(env::var(SOPS_VARIABLE).unwrap()).in_directory(directory.path());
+        let sops = cluster.program(tool("sops").unwrap()).in_directory(directory.path());
         sops.envs([("HOME", directory.path())]).args(arguments).run().unwrap()
     };
     let created: Value = serde_json::from_str(&kms(&["create-key", "--output", "json"])).unwrap();

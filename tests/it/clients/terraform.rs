@@ -1,16 +1,12 @@
 //! Terraform and its AWS provider, unmodified.
 
-use std::env;
 use std::fs::{self, File};
 use std::path::PathBuf;
 use std::process::{Child, Stdio};
 
 use serde_json::json;
 use testkit::provision::source_root;
-use testkit::{Cluster, PATIENCE, Program, SignedClient, until};
-
-/// The folder with the program, and with the AWS provider as `terraform init -plugin-dir` wants it.
-const TERRAFORM_VARIABLE: &str = "CONCLAVE_TEST_TERRAFORM";
+use testkit::{Cluster, PATIENCE, Program, SignedClient, tool, until};
 
 /// The variable that names running providers. A provider prints it when it listens.
 const PROVIDERS_VARIABLE: &str = "TF_REATTACH_PROVIDERS";
@@ -48,7 +44,7 @@ struct Terraform<'a> {
 
 impl<'a> Terraform<'a> {
     fn new(cluster: &'a Cluster) -> Self {
-        let folder = PathBuf::from(env::var(TERRAFORM_VARIABLE).unwrap());
+        let folder = tool("terraform").unwrap();
         let work = tempfile::tempdir().unwrap();
         for file in ["main.tf", "alarms.tf"] {
             fs::copy(source_root().join("tests/clients/terraform").join(file), work.path().join(file)).unwrap();

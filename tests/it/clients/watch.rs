@@ -13,7 +13,7 @@ use proto::secrets::v1::watch_secrets_response::Event;
 use rustix::process::Signal;
 use serde_json::Value;
 use testkit::process::signal;
-use testkit::{Canary, Cluster, requests};
+use testkit::{Canary, Cluster, requests, scaled};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::Streaming;
@@ -23,9 +23,9 @@ use uuid::Uuid;
 
 use crate::encryption::plaintext_leaks::expect_clean;
 
-/// Writes while nodes die; `CONCLAVE_TEST_WATCHED_WRITES` names another number.
+/// Writes while nodes die.
 const WRITES: usize = 150;
-/// Times that a permission is taken away; `CONCLAVE_TEST_WATCHED_REVOCATIONS` names another number.
+/// Times that a permission is taken away.
 const REVOCATIONS: usize = 5;
 /// Watched secrets, unless there are more writes than so many to each.
 const SECRETS: usize = 20;
@@ -42,10 +42,6 @@ const AT_LAST: Duration = Duration::from_mins(2);
 const URI: &str = "spiffe://corp/ann";
 const ALLOW: &str = r#"{"Version":"2012-10-17","Statement":
     {"Effect":"Allow","Action":"secretsmanager:DescribeSecret","Resource":"*"}}"#;
-
-fn number(variable: &str, default: usize) -> usize {
-    std::env::var(variable).ok().and_then(|text| text.parse().ok()).unwrap_or(default)
-}
 
 type Nodes = Vec<SecretsClient<Channel>>;
 
@@ -253,7 +249,7 @@ fn is_end(event: &Event) -> bool {
 async fn a_watcher_misses_nothing_while_nodes_die_and_goes_on_after_a_restart_of_all() {
     let cluster = Cluster::start(3).unwrap();
     let (ids, nodes) = (cluster.ids().unwrap(), nodes(&cluster));
-    let writes = number("CONCLAVE_TEST_WATCHED_WRITES", WRITES);
+    let writes = scaled(WRITES);
     let secrets = SECRETS.max(writes / WRITES_TO_EACH);
     cluster.client().unwrap().set_quota("versions-per-secret", VERSIONS).await.unwrap();
     let names: Vec<String> = (0..secrets).map(|number| format!("{PREFIX}{number}")).collect();
@@ -329,7 +325,7 @@ async fn a_watcher_is_told_of_no_change_after_its_permission_was_taken_away() {
     let bind = ["iam", "bind-certificate", "--certificate-uri", URI, "--user-name", "ann"];
     cluster.conclave(bind).run().unwrap().success().unwrap();
     let policy_name = "own".to_owned();
-    for turn in 0..number("CONCLAVE_TEST_WATCHED_REVOCATIONS", REVOCATIONS) {
+    for turn in 0..scaled(REVOCATIONS) {
         let (user_name, policy_name, name) = (user_name.clone(), policy_name.clone(), format!("{PREFIX}{turn}"));
         create(&nodes, &name).await;
         let allow = PutUserPolicyRequest {

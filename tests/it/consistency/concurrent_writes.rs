@@ -12,7 +12,7 @@ use proto::secrets::v1::secrets_client::SecretsClient;
 use serde_json::{Value, json};
 use testkit::outcome::refusal;
 use testkit::requests::{create_secret, put_secret_value, secret_value};
-use testkit::{Cluster, SignedClient};
+use testkit::{Cluster, SignedClient, scaled};
 use tokio::sync::Barrier;
 use tokio::task::JoinSet;
 use tonic::transport::Channel;
@@ -26,9 +26,8 @@ mod naive;
 
 const CLIENTS: usize = 200;
 
-/// Length of the race, in seconds.
-const DURATION: &str = "CONCLAVE_TEST_RACE_SECONDS";
-const DEFAULT_DURATION: Duration = Duration::from_secs(5);
+/// Length of the race.
+const RACE_SECONDS: u64 = 5;
 
 const SECRET: &str = "raced";
 
@@ -191,8 +190,7 @@ where
 }
 
 fn race_duration() -> Duration {
-    let seconds = std::env::var(DURATION).ok().and_then(|seconds| seconds.parse().ok());
-    seconds.map_or(DEFAULT_DURATION, Duration::from_secs)
+    Duration::from_secs(scaled(RACE_SECONDS))
 }
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]

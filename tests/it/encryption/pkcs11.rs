@@ -7,7 +7,7 @@ use std::process::Command;
 
 use serde_json::Value;
 use tempfile::TempDir;
-use testkit::{Cluster, PATIENCE, until};
+use testkit::{Cluster, PATIENCE, tool, until};
 
 use crate::encryption::seal::{NAME, VALUE, hide_keyfile, reads, restart, seals, show_keyfile, until_sealed};
 use crate::support::manual_cluster::ByHand;
@@ -78,7 +78,7 @@ impl SoftHsm {
 }
 
 fn library() -> PathBuf {
-    std::env::var_os("CONCLAVE_TEST_SOFTHSM").expect("CONCLAVE_TEST_SOFTHSM is the library of SoftHSM").into()
+    tool("softhsm").unwrap()
 }
 
 fn write_pin(path: &Path, pin: &str) {

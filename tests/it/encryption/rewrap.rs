@@ -13,21 +13,16 @@ use regex::Regex;
 use serde_json::json;
 use state::{SecretUid, State};
 use storage::SledStateStore;
-use testkit::{Cluster, Node, PATIENCE, SignedClient, until};
+use testkit::{Cluster, Node, PATIENCE, SignedClient, scaled, until};
 use tokio::task::JoinSet;
 use uuid::Uuid;
 
-/// Secrets under the key; `CONCLAVE_TEST_REWRAPPED_SECRETS` makes them more.
+/// Secrets under the key.
 const SECRETS: usize = 1_000;
 /// Requests under way at once while they are made.
 const WRITERS: usize = 16;
 /// Leaders that are killed however far they are. A slow machine may see the next one only when the work is done.
 const KILLS: u64 = 1;
-
-fn count_of_secrets() -> usize {
-    std::env::var("CONCLAVE_TEST_REWRAPPED_SECRETS")
-        .map_or(SECRETS, |count| count.parse().expect("a number of secrets"))
-}
 
 fn name(number: usize) -> String {
     format!("rewrapped/{number}")
@@ -120,7 +115,7 @@ fn state_on_disk(cluster: &Cluster, node: &Node) -> Result<State> {
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_rewrap_survives_its_leaders_and_no_secret_is_unreadable_meanwhile() {
-    let count = count_of_secrets();
+    let count = scaled(SECRETS);
     let mut cluster = Cluster::start(3).unwrap();
     let ids = cluster.ids().unwrap();
     let clients: Vec<_> = ids.iter().map(|id| cluster.signed(*id).unwrap()).collect();

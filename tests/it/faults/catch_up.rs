@@ -5,13 +5,13 @@ use std::fs;
 use std::time::{Duration, Instant};
 
 use testkit::oracle::Counts;
-use testkit::{Cluster, PATIENCE, until_async};
+use testkit::{Cluster, PATIENCE, scaled, until_async};
 
 use crate::support::bulk;
 use crate::support::load::{Load, read_all};
 
 const WRITERS: usize = 16;
-/// Writes that the node misses, more than one message brings it; `CONCLAVE_TEST_MISSED_WRITES` names another number.
+/// Writes that the node misses, more than one message brings it.
 const MISSED: u64 = 1_200;
 /// The same where the log keeps a few entries only.
 const MISSED_OF_A_SHORT_LOG: u64 = 300;
@@ -24,7 +24,7 @@ const RECEIVED: &str = "snapshot received";
 
 /// The number of writes, and the time for them.
 fn missed(default: u64) -> (u64, Duration) {
-    let missed = std::env::var("CONCLAVE_TEST_MISSED_WRITES").map_or(default, |count| count.parse().unwrap());
+    let missed = scaled(default);
     (missed, PATIENCE_PER_THOUSAND * u32::try_from(missed / 1_000 + 1).unwrap())
 }
 

@@ -9,13 +9,14 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use testkit::{Cluster, PATIENCE, until};
+use testkit::settings::{SCALE_VARIABLE, SEED_VARIABLE, scale, seed};
+use testkit::{Cluster, PATIENCE, scaled, until};
 
 use crate::support::bulk::{self, SHORT_LOG};
 use crate::support::load::{Load, read_all};
 
 const WRITERS: usize = 4;
-/// Crashes, one of each kind; `CONCLAVE_TEST_CRASHES` makes them more.
+/// Crashes, one of each kind.
 const CRASHES: usize = Crash::ALL.len();
 /// Acknowledged writes that are demanded after each.
 const PROGRESS: u64 = 20;
@@ -53,10 +54,8 @@ struct Tally {
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_killed_during_checkpoint_purge_or_snapshot_starts_again_and_has_lost_nothing() {
-    let variable = |name: &str| std::env::var(name).ok().map(|value| value.parse::<u64>().unwrap());
-    let crashes = variable("CONCLAVE_TEST_CRASHES").map_or(CRASHES, |crashes| usize::try_from(crashes).unwrap());
-    let seed = variable("CONCLAVE_TEST_SEED").unwrap_or_else(|| fastrand::u64(..));
-    println!("replay: CONCLAVE_TEST_SEED={seed} CONCLAVE_TEST_CRASHES={crashes} cargo xtask test crash");
+    let (crashes, seed) = (scaled(CRASHES), seed());
+    println!("replay: {SEED_VARIABLE}={seed} {SCALE_VARIABLE}={} cargo xtask test faults::crash", scale());
     let mut random = fastrand::Rng::with_seed(seed);
 
     let cluster = Cluster::start_with(3, &SHORT_LOG).unwrap();

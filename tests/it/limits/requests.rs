@@ -13,7 +13,7 @@ use proto::secrets::v1::secrets_client::SecretsClient;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde_json::{Value, json};
 use testkit::outcome::refusal;
-use testkit::{Cluster, PATIENCE, SignedClient, expensive_requests, requests, until_async};
+use testkit::{Cluster, PATIENCE, SignedClient, expensive_requests, requests, scaled, until_async};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::task::{JoinHandle, JoinSet};
@@ -32,8 +32,6 @@ use uuid::Uuid;
 const NODE: u64 = 1;
 const SECRET: &str = "limits/pulse";
 const GET: &str = "/conclave.secrets.v1.Secrets/GetSecretValue";
-/// Replaces [`IDLE_CONNECTIONS`].
-const IDLE_VARIABLE: &str = "CONCLAVE_TEST_IDLE_CONNECTIONS";
 const IDLE_CONNECTIONS: usize = 2_000;
 /// Connections on which nothing is ever said, with and without TLS.
 const SILENT_CONNECTIONS: usize = 200;
@@ -71,7 +69,7 @@ async fn bad_input_has_a_clear_error_on_both_fronts_and_the_node_goes_on() {
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn idle_and_half_sent_requests_cost_a_bounded_amount_of_memory() {
-    let idle = std::env::var(IDLE_VARIABLE).ok().map_or(IDLE_CONNECTIONS, |count| count.parse().unwrap());
+    let idle = scaled(IDLE_CONNECTIONS);
     allow_open_files(idle + 2 * SILENT_CONNECTIONS + HALF_SENT + 1_000);
     let cluster = Cluster::start(1).unwrap();
     let pulse = Pulse::start(&cluster).await;

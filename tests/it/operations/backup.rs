@@ -16,7 +16,7 @@ use state::State;
 use storage::backup::BackupReader;
 use tempfile::TempDir;
 use testkit::s3_server::{BUCKET, PROFILE};
-use testkit::{Canary, Cluster, PATIENCE, Program, StoreServer, requests, until};
+use testkit::{Canary, Cluster, PATIENCE, Program, StoreServer, requests, scaled, until};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
@@ -26,7 +26,7 @@ use uuid::Uuid;
 use crate::docs::follow;
 use crate::support::bulk;
 
-/// Kills of the command, and as many of a node; `CONCLAVE_TEST_BACKUP_KILLS` makes them more.
+/// Kills of the command, and as many of a node.
 const KILLS: u32 = 3;
 /// Large secrets, so that a backup takes a while; and so many that a store gets one in several parts.
 const LARGE: usize = 100;
@@ -134,7 +134,7 @@ async fn cut_off(cluster: &Cluster, place: &Path, victim: Option<u64>, after: Du
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn backups_have_all_acknowledged_writes_and_are_whole_whatever_is_killed() {
-    let kills = std::env::var("CONCLAVE_TEST_BACKUP_KILLS").map_or(KILLS, |kills| kills.parse().unwrap());
+    let kills = scaled(KILLS);
     let cluster = Cluster::start(3).unwrap();
     let place = TempDir::new().unwrap();
     bulk::write(&cluster, LARGE, None).await.unwrap();

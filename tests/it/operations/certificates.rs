@@ -12,7 +12,7 @@ use proto::secrets::v1::secrets_client::SecretsClient;
 use rustix::process::Signal;
 use serde_json::Value;
 use testkit::process::{is_alive, signal};
-use testkit::{Cluster, Finished, PATIENCE, http_get, requests, until, until_async};
+use testkit::{Cluster, Finished, PATIENCE, http_get, requests, scaled, until, until_async};
 use tokio::task::JoinSet;
 use tonic::transport::Channel;
 use uuid::Uuid;
@@ -21,9 +21,9 @@ use crate::support::load::read;
 
 /// Certificates last for half a minute.
 const BRIEF: [(&str, &str); 1] = [("CONCLAVE_TLS_CERTIFICATE_LIFETIME_S", "30")];
-/// Renewals that are waited for; `CONCLAVE_TEST_RENEWALS` makes them more.
+/// Renewals that are waited for.
 const RENEWALS: usize = 12;
-/// Leaders that are killed while both authorities change; `CONCLAVE_TEST_AUTHORITY_KILLS` makes them more.
+/// Leaders that are killed while both authorities change.
 const KILLS: usize = 2;
 /// Line of a node that has renewed a certificate.
 const RENEWED: &str = "the node has renewed a certificate";
@@ -35,11 +35,6 @@ const VALUE: &str = "always the same";
 const PAUSE: Duration = Duration::from_millis(20);
 /// More days than any certificate lasts that is not an authority's.
 const LONG: u32 = 400;
-
-/// A number from a variable, or the usual one.
-pub(crate) fn count(variable: &str, usual: usize) -> usize {
-    std::env::var(variable).map_or(usual, |count| count.parse().unwrap())
-}
 
 /// Clients that read from some nodes until they are stopped, over connections that stay and over new ones.
 struct Readers {
@@ -144,7 +139,7 @@ async fn certificates_and_authorities_are_renewed_without_a_failed_request() {
     let (before, ids) = (pids(), cluster.ids().unwrap());
 
     let readers = Readers::start(&cluster, &ids);
-    let (begun, wanted) = (renewals(&cluster), count("CONCLAVE_TEST_RENEWALS", RENEWALS));
+    let (begun, wanted) = (renewals(&cluster), scaled(RENEWALS));
     let patience = PATIENCE + 30 * Duration::from_secs(wanted.try_into().unwrap());
     until_async("renewals", patience, async || Ok((renewals(&cluster) >= begun + wanted).then_some(()))).await.unwrap();
     readers.stop().await;
@@ -177,7 +172,7 @@ async fn certificates_and_authorities_are_renewed_without_a_failed_request() {
         run(&cluster, &["authority", "rotate", role]).success().unwrap();
     }
     cluster.reload_ca();
-    for _ in 0..count("CONCLAVE_TEST_AUTHORITY_KILLS", KILLS) {
+    for _ in 0..scaled(KILLS) {
         let leader = cluster.leader(None).await.unwrap();
         cluster.kill_9(&[leader]).unwrap();
         cluster.restart(leader).unwrap();

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use regex::Regex;
 use serde_json::{Value, json};
 use testkit::provision::source_root;
-use testkit::{Cluster, PATIENCE, Program, free_port, until, until_async};
+use testkit::{Cluster, PATIENCE, Program, free_port, tool, until, until_async};
 
 use crate::support::server::Running;
 
@@ -26,7 +26,7 @@ fn file(name: &str) -> String {
 
 /// A program of Prometheus, which runs in that folder.
 fn program(name: &str, folder: &Path) -> Program {
-    let programs = PathBuf::from(std::env::var_os("CONCLAVE_TEST_PROMETHEUS").unwrap());
+    let programs = tool("prometheus").unwrap();
     Program::new(programs.join(name), folder).in_directory(folder)
 }
 

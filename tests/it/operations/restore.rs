@@ -10,17 +10,16 @@ use jiff::Timestamp;
 use serde_json::Value;
 use tempfile::TempDir;
 use testkit::s3_server::{BUCKET, PROFILE};
-use testkit::{Cluster, PATIENCE, SignedClient, StoreServer, until};
+use testkit::{Cluster, PATIENCE, SignedClient, StoreServer, scaled, until};
 
 use crate::operations::backup::files;
-use crate::operations::certificates::count;
 use crate::support::bulk;
 use crate::support::restored_node::Restored;
 use crate::support::server::{Running, server};
 
-/// Users with an access key and a session each; `CONCLAVE_TEST_RESTORED_KEYS` makes them more.
+/// Users with an access key and a session each.
 const USERS: usize = 4;
-/// Restores that are killed; `CONCLAVE_TEST_RESTORE_KILLS` makes them more.
+/// Restores that are killed.
 const KILLS: usize = 3;
 /// A restore that is killed dies before that time.
 const KILLED_MS: u64 = 400;
@@ -100,7 +99,7 @@ async fn a_cluster_comes_back_and_what_has_ended_stays_ended() {
     let place = TempDir::with_prefix("conclave-backups-").unwrap();
     cluster.conclave(["secret", "create", NAME]).stdin("one").run().unwrap().success().unwrap();
     let (at, mut users) = (cluster.signed(1).unwrap(), Vec::new());
-    for number in 0..count("CONCLAVE_TEST_RESTORED_KEYS", USERS) {
+    for number in 0..scaled(USERS) {
         users.push(make_user(&at, number).await);
     }
     let mut old = sessions(&users, &at).await;
@@ -170,7 +169,7 @@ fn refuses_what_does_not_open(node: &Restored<'_>, backup: &Path, place: &Path) 
 
 /// The files that a killed restore has left are whole, or no node starts with them.
 fn killed_restores_leave_no_node(node: &Restored<'_>, backup: &Path) {
-    for _ in 0..count("CONCLAVE_TEST_RESTORE_KILLS", KILLS) {
+    for _ in 0..scaled(KILLS) {
         let mut command = node.restore(backup, &node.keyfile()).command();
         let mut restore = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
         std::thread::sleep(Duration::from_millis(fastrand::u64(0..KILLED_MS)));

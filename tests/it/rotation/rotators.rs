@@ -12,14 +12,14 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 use testkit::databases::{MASTER, MASTER_PASSWORD};
 use testkit::provision::source_root;
-use testkit::{Cluster, DatabaseServer, PATIENCE, Program, Software, until_async};
+use testkit::{Cluster, DatabaseServer, PATIENCE, Program, Software, scaled, until_async};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
 use crate::support::python::{generate, script};
 
-/// Rotations of each secret; the leader dies in every second one. `CONCLAVE_TEST_ROTATIONS` says otherwise.
+/// Rotations of each secret; the leader dies in every second one.
 const ROTATIONS: usize = 2;
 /// Pause between two logins of an application.
 const PAUSE: Duration = Duration::from_millis(20);
@@ -198,7 +198,7 @@ async fn databases_change_passwords_under_applications_while_leaders_die() {
         servers.push(server);
     }
 
-    let rotations = std::env::var("CONCLAVE_TEST_ROTATIONS").map_or(ROTATIONS, |number| number.parse().unwrap());
+    let rotations = scaled(ROTATIONS);
     for number in 0..rotations {
         let begun = match number % 2 {
             0 => begin(&client, &all).await,

@@ -13,7 +13,7 @@ use client::{
 use proto::rotator::v1::rotator_server::{Rotator, RotatorServer};
 use proto::rotator::v1::{RotateRequest, RotateResponse, Step};
 use serde_json::Value;
-use testkit::{Canary, Cluster};
+use testkit::{Canary, Cluster, scaled};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -24,11 +24,11 @@ use uuid::Uuid;
 
 use crate::encryption::plaintext_leaks::expect_clean;
 
-/// Seconds of leaders that change every second; `CONCLAVE_ROTATION_STORM_SECONDS` says otherwise.
+/// Seconds of leaders that change every second.
 const STORM_SECONDS: u64 = 5;
-/// Secrets that are rotated through it; `CONCLAVE_ROTATION_STORM_SECRETS` says otherwise.
+/// Secrets that are rotated through it.
 const SECRETS: usize = 25;
-/// Clients that read meanwhile; `CONCLAVE_ROTATION_READERS` says otherwise.
+/// Clients that read meanwhile.
 const READERS: usize = 16;
 /// Time for each of those that are due at once, one after the other.
 const TURN: Duration = Duration::from_millis(400);
@@ -112,10 +112,6 @@ async fn serve(own: Own) -> SocketAddr {
     address
 }
 
-fn from_environment<T: std::str::FromStr>(name: &str, default: T) -> T {
-    std::env::var(name).ok().and_then(|text| text.parse().ok()).unwrap_or(default)
-}
-
 /// The result of a secret's last rotation; `None` while it is under way.
 async fn result(client: &Client, secret: &str) -> Option<String> {
     let progress = client.describe_rotation(secret).await.ok()?.progress?;
@@ -175,11 +171,11 @@ async fn leaders_that_change_or_die_at_any_step_end_each_rotation_exactly_once()
     assert_eq!(function, "arn:aws:lambda:us-east-1:123456789012:function:own");
 
     let mut secrets = Vec::new();
-    for number in 0..from_environment("CONCLAVE_ROTATION_STORM_SECRETS", SECRETS) {
+    for number in 0..scaled(SECRETS) {
         secrets.push(create(format!("storm/{number}")).await);
     }
     let mut versions = rotate(&client, &function, &secrets).await;
-    let end = Instant::now() + Duration::from_secs(from_environment("CONCLAVE_ROTATION_STORM_SECONDS", STORM_SECONDS));
+    let end = Instant::now() + Duration::from_secs(scaled(STORM_SECONDS));
     while Instant::now() < end {
         // Some of them meet a cluster that has no leader yet.
         let _refused = client.transfer_leader(None).await;
@@ -259,7 +255,7 @@ async fn the_command_registers_rotators_and_shows_rotations() {
 /// It is that of the median second: others have their share of the machine too, now more and now less.
 async fn slowest_in_a_hundred(clients: &[Client], goes_on: impl Fn() -> bool + Clone + Send + 'static) -> Duration {
     let (origin, mut reading) = (Instant::now(), JoinSet::new());
-    for client in clients.iter().cycle().take(from_environment("CONCLAVE_ROTATION_READERS", READERS)) {
+    for client in clients.iter().cycle().take(READERS) {
         let (client, goes_on) = (client.clone(), goes_on.clone());
         reading.spawn(async move {
             let mut times = Vec::new();
@@ -279,12 +275,11 @@ async fn slowest_in_a_hundred(clients: &[Client], goes_on: impl Fn() -> bool + C
     slowest[slowest.len() / 2]
 }
 
-/// `CONCLAVE_ROTATIONS_AT_ONCE=10000` is the figure that the product promises; reads are to take at most half as long
-/// again.
+/// The product promises 10,000 simultaneous rotations (a scale of 667), with reads at most 50% slower.
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn all_secrets_that_are_due_at_once_are_rotated_while_others_are_read() {
-    let count: u32 = from_environment("CONCLAVE_ROTATIONS_AT_ONCE", 15);
+    let count: u32 = scaled(15);
     let cluster = Cluster::start(3).unwrap();
     let client = cluster.client().unwrap();
     let readers: Vec<Client> = cluster.ids().unwrap().into_iter().map(|id| cluster.client_at(id).unwrap()).collect();

@@ -7,13 +7,13 @@ use client::identity::{
 };
 use client::{Client, CreateSecret};
 use serde_json::{Value, json};
-use testkit::{Cluster, SignedClient, until};
+use testkit::{Cluster, SignedClient, scaled, until};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use uuid::Uuid;
 
-/// Number of times that the permission is taken away; `CONCLAVE_TEST_REVOCATIONS` names another one.
+/// Number of times that the permission is taken away.
 const REVOCATIONS: usize = 12;
 /// A leader change among so many revocations.
 const LEADER_CHANGES: usize = 10;
@@ -92,10 +92,6 @@ fn request(writes: bool) -> (&'static str, Value) {
     }
 }
 
-fn revocations() -> usize {
-    std::env::var("CONCLAVE_TEST_REVOCATIONS").ok().and_then(|text| text.parse().ok()).unwrap_or(REVOCATIONS)
-}
-
 async fn allow(identity: &Identity) {
     let request = PutUserPolicyRequest {
         user_name: USER.to_owned(),
@@ -134,7 +130,7 @@ async fn no_request_that_begins_after_a_revocation_was_acknowledged_succeeds() {
         .flat_map(|(id, client)| [Sender::start(id, client.clone(), false), Sender::start(id, client, true)]);
     let mut senders: Vec<Sender> = senders.collect();
     let mut without = Vec::new();
-    for turn in 0..revocations() {
+    for turn in 0..scaled(REVOCATIONS) {
         more(&mut senders, REQUESTS).await;
         // The leader changes while the permission is taken away, or right after it.
         let change =

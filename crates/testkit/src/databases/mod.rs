@@ -26,17 +26,9 @@ use tempfile::TempDir;
 use crate::process::signal;
 use crate::wait::{PATIENCE, until_async};
 
-pub use pooler::{PGBOUNCER_VARIABLE, Pooler};
+pub use pooler::Pooler;
 pub use users::Blocked;
 
-/// The directory with `initdb` and `postgres`.
-pub const POSTGRES_VARIABLE: &str = "CONCLAVE_TEST_POSTGRES";
-/// The directory with `mariadb-install-db`; `mariadbd` is there or in the `sbin` beside it.
-pub const MARIADB_VARIABLE: &str = "CONCLAVE_TEST_MARIADB";
-/// The directory with `mysqld`.
-pub const MYSQL_VARIABLE: &str = "CONCLAVE_TEST_MYSQL";
-/// The directory with `mongod`.
-pub const MONGODB_VARIABLE: &str = "CONCLAVE_TEST_MONGODB";
 /// The user who may do all, in each.
 pub const MASTER: &str = "master";
 /// The password.
@@ -168,15 +160,11 @@ struct Programs {
 
 impl Programs {
     fn find(software: Software) -> Result<Self> {
-        let variable = match software {
-            Software::Postgres => POSTGRES_VARIABLE,
-            Software::MariaDb => MARIADB_VARIABLE,
-            Software::MySql => MYSQL_VARIABLE,
-            Software::MongoDb => MONGODB_VARIABLE,
-        };
-        let directory = std::env::var_os(variable).map(PathBuf::from).filter(|directory| directory.is_dir());
-        let directory = directory.with_context(|| {
-            format!("{variable} does not name the programs of {software:?}: run the tests with `cargo xtask test`")
+        let directory = crate::tool(match software {
+            Software::Postgres => "postgres",
+            Software::MariaDb => "mariadb",
+            Software::MySql => "mysql",
+            Software::MongoDb => "mongodb",
         })?;
         Ok(Self { software, directory, is_member: false })
     }

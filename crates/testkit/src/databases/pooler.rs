@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::net::{Ipv4Addr, TcpStream};
-use std::path::PathBuf;
 use std::process::{Child, Stdio};
 
 use anyhow::{Context, Result};
@@ -12,9 +11,6 @@ use tempfile::TempDir;
 use super::{DatabaseServer, MASTER, MASTER_PASSWORD, Programs, own, write};
 use crate::process::signal;
 use crate::wait::{PATIENCE, until_async};
-
-/// The program `pgbouncer`.
-pub const PGBOUNCER_VARIABLE: &str = "CONCLAVE_TEST_PGBOUNCER";
 
 /// A pooler that ends with this value. It asks its server for the passwords of users, and has the server's certificate.
 #[derive(Debug)]
@@ -30,8 +26,7 @@ impl Pooler {
     /// # Errors
     /// When the program is missing, or does not start.
     pub async fn start(server: &DatabaseServer, mode: &str) -> Result<Self> {
-        let program = std::env::var_os(PGBOUNCER_VARIABLE).map(PathBuf::from);
-        let program = program.with_context(|| format!("{PGBOUNCER_VARIABLE} names no program"))?;
+        let program = crate::tool("pgbouncer")?;
         let dir = TempDir::with_prefix("conclave-pooler-")?;
         own(dir.path())?;
         let port = crate::ports::free_port()?;

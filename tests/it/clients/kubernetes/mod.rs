@@ -4,22 +4,19 @@
 mod api_server;
 
 use std::collections::BTreeMap;
-use std::env;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use client::sessions::GetCallerIdentityRequest;
 use client::{Client, CreateSecret};
 use proto::identity::v1::AssumeRoleWithWebIdentityRequest;
 use proto::identity::v1::sessions_client::SessionsClient;
 use serde_json::Value;
-use testkit::{Cluster, PATIENCE, Program, until_async};
+use testkit::{Cluster, PATIENCE, Program, tool, until_async};
 
 use self::api_server::{ApiServer, Kubectl};
 use crate::docs::{example, follow};
 
-/// The folder with the programs of Kubernetes.
-const KUBERNETES_VARIABLE: &str = "CONCLAVE_TEST_KUBERNETES";
 const GUIDE: &str = "deploy/README.md";
 /// The account on the page.
 const ACCOUNT: &str = "123456789012";
@@ -71,7 +68,7 @@ impl Site<'_> {
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn pods_get_in_as_the_guide_says_and_stay_out_once_their_service_account_is_deleted() {
-    let programs = PathBuf::from(env::var(KUBERNETES_VARIABLE).unwrap());
+    let programs = tool("kubernetes").unwrap();
     let (west, east) = (ApiServer::start(&programs), ApiServer::start(&programs));
     let cluster = Cluster::start(1).unwrap();
     let client = cluster.client().unwrap();

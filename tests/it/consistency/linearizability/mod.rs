@@ -17,18 +17,16 @@ use proto::cluster::v1::CheckpointRequest;
 use testkit::faults::{self, Plan};
 use testkit::history::{History, Tally};
 use testkit::linearizable::{self, Failure};
-use testkit::{Cluster, Links, PATIENCE, until_async};
+use testkit::settings::{self, SEED_VARIABLE};
+use testkit::{Cluster, Links, PATIENCE, scaled, until_async};
 use tokio::task::JoinSet;
 
 use client::{Client, Shared};
 
-/// The first seed; given alone, it is the only one.
-const SEED: &str = "CONCLAVE_TEST_LINEARIZABILITY_SEED";
-/// Number of seeds, one after the other.
-const RUNS: &str = "CONCLAVE_TEST_LINEARIZABILITY_RUNS";
-const DEFAULT_RUNS: u64 = 2;
+/// Number of consecutive seeds.
+const RUNS: u64 = 2;
 /// The only kind of fault, such as `kill-all`; without it, all of them.
-const FAULT: &str = "CONCLAVE_TEST_LINEARIZABILITY_FAULT";
+const FAULT: &str = "CONCLAVE_TEST_FAULT";
 /// Runs that share a cluster: starting one costs some seconds. The later ones start from checkpoints.
 const RUNS_OF_A_CLUSTER: u64 = 5;
 /// Clients, a third of them at each node.
@@ -43,7 +41,7 @@ const PROGRESS: u64 = 25;
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn every_secret_is_one_copy_while_nodes_die_pause_and_are_cut_off() {
-    let (first, runs) = selected().unwrap();
+    let (first, runs) = (settings::seed(), scaled(RUNS));
     let mut clusters: Option<(Cluster, Option<Links>)> = None;
     for seed in first..first.saturating_add(runs) {
         let plan = planned(seed).unwrap();
@@ -62,23 +60,12 @@ async fn every_secret_is_one_copy_while_nodes_die_pause_and_are_cut_off() {
     }
 }
 
-/// The first seed and how many.
-fn selected() -> Result<(u64, u64)> {
-    let number = |name: &str| -> Result<Option<u64>> {
-        let value = env::var(name).ok();
-        value.map(|text| text.parse().with_context(|| format!("{name} is not a number: {text}"))).transpose()
-    };
-    let (seed, runs) = (number(SEED)?, number(RUNS)?);
-    let runs = runs.unwrap_or(if seed.is_some() { 1 } else { DEFAULT_RUNS });
-    Ok((seed.unwrap_or(1), runs))
-}
-
 /// The command that draws the same faults and the same operations again.
 fn replay(seed: u64) -> String {
     let given = |name: &str| env::var(name).map(|value| format!("{name}={value} ")).unwrap_or_default();
     let (fault, binary) = (given(FAULT), given("CONCLAVE_BIN"));
     format!(
-        "replay: {SEED}={seed} {fault}{binary}\
+        "replay: {SEED_VARIABLE}={seed} {fault}{binary}\
          cargo test -p tests --features clusters --test it linearizability -- --nocapture"
     )
 }

@@ -1,14 +1,11 @@
 //! The package for Debian: equal programs make equal packages, and a clean Debian takes it, upgrades it under a running
 //! node, and gives it up without the node's data.
 
-use std::env;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use testkit::{Program, Provision, free_ports};
+use testkit::{Program, Provision, free_ports, tool};
 
-/// The folder of a clean Debian.
-const DEBIAN_VARIABLE: &str = "CONCLAVE_TEST_DEBIAN";
 /// The commands that are run there.
 const LIFE: &str = include_str!("lifecycle.sh");
 
@@ -50,7 +47,7 @@ fn equal_programs_make_equal_packages() {
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
 fn a_clean_debian_takes_the_package_and_keeps_the_data_without_it() {
-    let debian = PathBuf::from(env::var_os(DEBIAN_VARIABLE).unwrap());
+    let debian = tool("debian").unwrap();
     // Beside the original, where devices may be.
     let folder = tempfile::tempdir_in(debian.parent().unwrap()).unwrap();
     let root = folder.path().join("root");

@@ -2,13 +2,11 @@
 
 use anyhow::Result;
 use serde_json::json;
-use testkit::Cluster;
 use testkit::bulk_calls::{Call, Caller};
+use testkit::{Cluster, scaled};
 use uuid::Uuid;
 
-use crate::operations::certificates::count;
-
-/// Times that each change is made; `CONCLAVE_TEST_MIXED_ROUNDS` makes them more.
+/// Times that each change is made.
 const ROUNDS: usize = 3;
 const POLICY: &str = r#"{"Version":"2012-10-17","Statement":
     {"Effect":"Allow","Action":"secretsmanager:DescribeSecret","Resource":"*"}}"#;
@@ -22,7 +20,7 @@ pub(super) async fn leave_equal_states(cluster: &Cluster, prefix: &str) -> Resul
         callers.push(Caller::new(&cluster.signed(id)?).await?);
     }
     let nodes = callers.len();
-    for round in 0..count("CONCLAVE_TEST_MIXED_ROUNDS", ROUNDS) {
+    for round in 0..scaled(ROUNDS) {
         let (name, caller) = (format!("{prefix}-{round}"), &mut callers[round % nodes]);
         let made = caller.ask(&Call::kms("CreateKey", &json!({}))).await?.json()?;
         let key = made["KeyMetadata"]["KeyId"].as_str().unwrap_or_default();

@@ -12,7 +12,7 @@ use client::{CreateSecret, SecretValue};
 use rustix::process::Signal;
 use state::Level;
 use testkit::process::{is_alive, signal};
-use testkit::{Cluster, Finished, PATIENCE, Provision, until, until_async};
+use testkit::{Cluster, Finished, PATIENCE, Provision, scaled, until, until_async};
 use tokio::task::JoinSet;
 
 use crate::operations::startup_checks::files;
@@ -24,7 +24,7 @@ const WRITERS: usize = 8;
 const READERS: usize = 2;
 /// Acknowledged writes that are demanded after each step.
 const PROGRESS: u64 = 50;
-/// Leaders that are killed while the level rises; `CONCLAVE_TEST_RISES` makes them more.
+/// Leaders that are killed while the level rises.
 const RISES: u32 = 2;
 /// The moment of the kill moves on by this from rise to rise.
 const LATER: Duration = Duration::from_millis(15);
@@ -172,7 +172,7 @@ async fn rolling_upgrade_and_rollback_from_the_previous_level() {
 async fn upgrade_and_roll_back(level: u32) {
     let max_level = level.to_string();
     let limited = [("CONCLAVE_MAX_LEVEL", max_level.as_str())];
-    let rises = std::env::var("CONCLAVE_TEST_RISES").map_or(RISES, |count| count.parse().unwrap());
+    let rises = scaled(RISES);
     let cluster = Cluster::start_with(3, &limited).unwrap();
     let binary = cluster.provision().binary().to_owned();
     let (old, new) = (Release { binary: &binary, settings: &limited }, Release { binary: &binary, settings: &[] });
