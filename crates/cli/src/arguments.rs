@@ -5,7 +5,38 @@ use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand};
 use clap_complete::Shell;
+use key_service::pkcs11::PKCS11_HELPER;
 use state::{Level, Levels};
+use types::rotation::ROTATOR_HELPER;
+
+use crate::connection::{ConnectionOptions, HEADING};
+use crate::output::Output;
+use crate::version::VERSION;
+
+pub(crate) use self::account::AccountCommand;
+pub(crate) use self::audit::{AuditCommand, EventArgs, ReplayArgs};
+pub(crate) use self::backup::{BackupCommand, ScheduleCommand};
+pub(crate) use self::certificates::{AuthorityArgs, AuthorityCommand, ClientCaArgs, ClientCaCommand};
+pub(crate) use self::help::command as command_line;
+pub(crate) use self::iam::{
+    AccountCommand as IamAccountCommand, AttachmentCommand, CertificateCommand, GroupCommand, IamCommand,
+    InlinePolicyCommand, ManagedPolicyCommand, RoleCommand, UserCommand,
+};
+pub(crate) use self::keys::{AliasCommand, CiphertextArgs, GrantCommand, KeyCommand, KeyPolicyCommand, OneKey};
+pub(crate) use self::operator::{
+    AttendedArgs, LiveCommand, NewProviderKind, PassphraseArgs, ProviderChoice, ProviderCommand, TokenArgs,
+};
+pub(crate) use self::policies::{IamPolicyCommand, KindOfPolicy};
+pub(crate) use self::resource_policies::{DocumentArgs, PolicyCommand};
+pub use self::restore::{RestoreArgs, Typed};
+pub(crate) use self::rotation::{ProgressArgs, RotationArgs};
+pub(crate) use self::rotator::{NewRotator, RotatorCommand};
+pub(crate) use self::secret::{FreshnessArgs, PasswordArgs, Refused, SecretCommand, ValueArgs};
+pub(crate) use self::sessions::{KeyArgs, LoginArgs, MfaCommand, OidcProviderCommand, RevokeArgs, StsCommand};
+pub(crate) use self::slips::parse;
+pub(crate) use self::trail::{TrailCommand, VerifyArgs};
+pub(crate) use self::usage::UsageCommand;
+pub(crate) use crate::connection::{Connection, Whole};
 
 mod account;
 mod audit;
@@ -25,40 +56,6 @@ mod sessions;
 mod slips;
 mod trail;
 mod usage;
-
-pub(crate) use account::AccountCommand;
-pub(crate) use audit::{AuditCommand, EventArgs, ReplayArgs};
-pub(crate) use backup::{BackupCommand, ScheduleCommand};
-pub(crate) use certificates::{AuthorityArgs, AuthorityCommand, ClientCaArgs, ClientCaCommand};
-pub(crate) use help::command as command_line;
-pub(crate) use iam::{
-    AccountCommand as IamAccountCommand, AttachmentCommand, CertificateCommand, GroupCommand, IamCommand,
-    InlinePolicyCommand, ManagedPolicyCommand, RoleCommand, UserCommand,
-};
-pub(crate) use keys::{AliasCommand, CiphertextArgs, GrantCommand, KeyCommand, KeyPolicyCommand, OneKey};
-pub(crate) use operator::{
-    AttendedArgs, LiveCommand, NewProviderKind, PassphraseArgs, ProviderChoice, ProviderCommand, TokenArgs,
-};
-pub(crate) use policies::{IamPolicyCommand, KindOfPolicy};
-pub(crate) use resource_policies::{DocumentArgs, PolicyCommand};
-pub use restore::{RestoreArgs, Typed};
-pub(crate) use rotation::{ProgressArgs, RotationArgs};
-pub(crate) use rotator::{NewRotator, RotatorCommand};
-pub(crate) use secret::{FreshnessArgs, PasswordArgs, Refused, SecretCommand, ValueArgs};
-pub(crate) use sessions::{KeyArgs, LoginArgs, MfaCommand, OidcProviderCommand, RevokeArgs, StsCommand};
-pub(crate) use slips::parse;
-pub(crate) use trail::{TrailCommand, VerifyArgs};
-pub(crate) use usage::UsageCommand;
-
-pub(crate) use crate::connection::{Connection, Whole};
-use crate::connection::{ConnectionOptions, HEADING};
-use crate::output::Output;
-use crate::version::VERSION;
-
-/// The hidden command that a token's library is loaded by.
-pub(crate) const PKCS11_HELPER: &str = "pkcs11-helper";
-/// The hidden command that a built-in rotator carries out a step in.
-pub const ROTATOR_HELPER: &str = "rotator-helper";
 
 /// The variable that `dev` takes the root access key's secret from.
 pub const DEV_SECRET_ACCESS_KEY: &str = "CONCLAVE_DEV_SECRET_ACCESS_KEY";

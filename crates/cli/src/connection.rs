@@ -18,10 +18,10 @@ use std::path::{Path, PathBuf};
 
 use clap::builder::{OsStringValueParser, TypedValueParser};
 use clap::{ArgMatches, Args, Command, Error, FromArgMatches};
+use types::report::Usage;
 
 use self::aws::AccessKey;
 use self::remembered::Remembered;
-use crate::failure::Usage;
 
 const CLUSTER: &str = "CONCLAVE_CLUSTER";
 const ENDPOINTS: &str = "CONCLAVE_ENDPOINTS";

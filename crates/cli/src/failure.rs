@@ -15,6 +15,7 @@ use std::sync::{Mutex, PoisonError};
 
 use client::{ErrorCode, Refusal};
 use serde_json::{Value, json};
+use types::report::Usage;
 
 use crate::output::Output;
 use crate::stdio;
@@ -66,11 +67,6 @@ pub(crate) fn set_credential(credential: Credential) {
     *CREDENTIAL.lock().unwrap_or_else(PoisonError::into_inner) = credential;
 }
 
-/// The command line or the configuration is wrong; nothing was tried.
-#[derive(Debug, thiserror::Error)]
-#[error("{0}")]
-pub struct Usage(pub String);
-
 /// Advice for an error, on a line of its own.
 #[derive(Debug)]
 struct Hint(String);
@@ -95,17 +91,6 @@ fn is_closed_output(error: &anyhow::Error) -> bool {
         (None, None) => None,
     };
     kind == Some(io::ErrorKind::BrokenPipe)
-}
-
-/// An error with its causes, for a text that has no other place for them.
-pub fn with_causes(error: &dyn std::error::Error) -> String {
-    let mut text = error.to_string();
-    let mut cause = error.source();
-    while let Some(source) = cause {
-        text = format!("{text}: {source}");
-        cause = source.source();
-    }
-    text
 }
 
 /// Advice for an error whose text comes from TLS, which knows no clusters, or from a node, which knows no commands.

@@ -17,7 +17,6 @@ pub mod progress;
 mod stdio;
 pub mod store;
 mod typed;
-pub mod typo;
 pub mod validity;
 mod value;
 mod version;
@@ -27,9 +26,7 @@ use std::process::ExitCode;
 
 use key_service::Barrier;
 
-pub use crate::arguments::{
-    DEV_SECRET_ACCESS_KEY, DevArgs, DevCommand, ROTATOR_HELPER, RestoreArgs, ServerArgs, Typed,
-};
+pub use crate::arguments::{DEV_SECRET_ACCESS_KEY, DevArgs, DevCommand, RestoreArgs, ServerArgs, Typed};
 pub use crate::version::VERSION;
 
 use crate::arguments::Command;

@@ -9,9 +9,9 @@ use key_service::{
     UnsealError, Unsealed,
 };
 use storage::backup::BackupHeader;
+use types::report::with_causes;
 
 use crate::arguments::AttendedArgs;
-use crate::failure::with_causes;
 use crate::typed::{self, Shares};
 
 /// Providers that may open a backup.

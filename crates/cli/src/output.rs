@@ -8,8 +8,8 @@ use std::io::{self, Write};
 
 use clap::ValueEnum;
 use serde::Serialize;
+use types::report::Usage;
 
-use crate::failure::Usage;
 use crate::stdio;
 
 /// The variable with the form of answers for which no option is given.

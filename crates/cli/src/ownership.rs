@@ -6,8 +6,7 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::Access;
 use rustix::io::Errno;
-
-use crate::operator::env::{path_text, quoted};
+use types::shell::{path_text, quoted};
 
 /// The user that this process acts as.
 pub fn own_id() -> u32 {

@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use backups::{Bucket, Credentials, Place, Store};
 use clap::Args;
+use types::report::Usage;
 
 use crate::connection::Environment;
 use crate::connection::aws::OfStore;
-use crate::failure::Usage;
 
 /// Options of commands that may read or write a bucket.
 #[derive(Clone, Debug, Default, Args)]

@@ -7,11 +7,11 @@ use std::fs::File;
 use std::io::{self, IsTerminal, Read};
 
 use anyhow::Context;
+use types::report::Usage;
 use types::{Plaintext, limits};
 use zeroize::Zeroizing;
 
 use crate::arguments::{Refused, ValueArgs};
-use crate::failure::Usage;
 use crate::output::warn;
 use crate::typed;
 

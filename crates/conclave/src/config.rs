@@ -12,17 +12,17 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use audit::TrailOptions;
-use cli::ROTATOR_HELPER;
-use cli::failure::Usage;
 use cli::files;
-use cli::operator::Token;
 use consensus::{DataDirError, is_half_made};
 use key_service::TermBounds;
+use key_service::pkcs11::Token;
 use rotators::Helper as RotatorHelper;
 use serde::{Deserialize, Deserializer, de};
 use service::{Destinations, Rate, RelaxedReads, RotationSettings, ServiceLimits};
 use storage::log::LogOptions;
 use toml::Table;
+use types::report::Usage;
+use types::rotation::ROTATOR_HELPER;
 use types::{ClusterId, NodeId, Region, Timestamp};
 
 use self::environment::{replace, texts};
@@ -196,7 +196,7 @@ impl Keys {
             self.keyfile.is_none() || self.keyfile_credential.is_none(),
             "[keys]: keyfile or keyfile_credential, not both"
         );
-        self.pkcs11.as_ref().map_or(Ok(()), Token::check)
+        Ok(self.pkcs11.as_ref().map_or(Ok(()), Token::check)?)
     }
 }
 

@@ -24,12 +24,16 @@
 mod barrier;
 pub mod blob;
 mod bytes;
+#[cfg(test)]
+mod collision;
 mod committed;
 mod context;
 mod data_key;
 #[cfg(feature = "testing")]
 mod exposed;
 mod files;
+#[cfg(test)]
+mod golden;
 mod idempotency;
 mod keyfile;
 mod keyring;
@@ -48,11 +52,6 @@ mod term_proof;
 mod transfer;
 mod xchacha;
 
-#[cfg(test)]
-mod collision;
-#[cfg(test)]
-mod golden;
-
 pub use barrier::{Barrier, OpenError, SealedKind, record_term};
 pub use blob::BlobHeader;
 pub use committed::Refused;
@@ -66,7 +65,7 @@ pub use keyring::{
 };
 pub use material::KeyMaterial;
 pub use memory::LockedKey;
-pub use passphrase::{Candidates, MAX_CANDIDATES, Passphrase, PassphraseCost};
+pub use passphrase::{Candidates, MAX_CANDIDATES, Passphrase, PassphraseCost, passphrase_cost};
 pub use pkcs11::{Pkcs11, Pkcs11Config};
 pub use provider::{
     Attended, ProviderError, ProviderFailure, ProviderKind, ProviderName, RootKey, RootKeyProvider, Unattended,

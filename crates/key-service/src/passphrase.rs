@@ -232,6 +232,17 @@ fn parse_head(wrapped: &[u8]) -> Result<(PassphraseCost, &[u8; SALT_BYTES]), Pro
     Ok((cost, reader.array().ok_or(SHORT)?))
 }
 
+/// The cost of a passphrase that takes so much memory.
+///
+/// # Errors
+/// With the bounds.
+pub fn passphrase_cost(memory_mib: Option<u32>) -> Result<PassphraseCost, String> {
+    let Some(memory_mib) = memory_mib else { return Ok(PassphraseCost::default()) };
+    let bounds = PassphraseCost::MEMORY_MIB;
+    let refusal = || format!("a passphrase costs {} to {} MiB of memory", bounds.start(), bounds.end());
+    PassphraseCost::with_memory_mib(memory_mib).ok_or_else(refusal)
+}
+
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;

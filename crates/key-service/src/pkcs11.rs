@@ -16,6 +16,7 @@
 mod helper;
 mod pin;
 mod protocol;
+mod token;
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -41,6 +42,7 @@ use pin::{PinOf, PinState, REFUSALS};
 use protocol::{Answer, Request};
 
 pub use helper::main as helper_main;
+pub use token::{InvalidToken, PKCS11_HELPER, Token, token_timeout_s};
 
 const VERSION: u8 = 1;
 const AAD_LABEL: &[u8] = b"conclave/pkcs11/v1";

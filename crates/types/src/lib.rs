@@ -5,9 +5,11 @@
 //! clock and no randomness: callers bring those.
 
 pub mod address;
+pub mod bootstrap;
 pub mod consistency;
 pub mod csv;
 pub mod decimal;
+pub mod edit_distance;
 pub mod error;
 pub mod identity;
 pub mod ids;
@@ -17,6 +19,7 @@ pub mod names;
 pub mod pem;
 pub mod plaintext;
 pub mod principal;
+pub mod report;
 pub mod rotation;
 pub mod shell;
 pub mod steps;

@@ -1,5 +1,8 @@
 //! The steps of a secret's rotation, which the state remembers and rotators carry out.
 
+/// The hidden command that a built-in rotator carries out a step in.
+pub const ROTATOR_HELPER: &str = "rotator-helper";
+
 /// The steps of a rotation, in their order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum RotationStep {

@@ -1,5 +1,7 @@
 //! Values in commands that people paste into a shell.
 
+use std::path::Path;
+
 /// A value as a POSIX shell reads it back; plain where it can be.
 pub fn quoted(value: &str) -> String {
     let plain = |b: u8| b.is_ascii_alphanumeric() || b"-_./:,+=@".contains(&b);
@@ -8,4 +10,9 @@ pub fn quoted(value: &str) -> String {
     } else {
         format!("'{}'", value.replace('\'', "'\\''"))
     }
+}
+
+/// Converts a path to a string, replacing invalid UTF-8.
+pub fn path_text(path: &Path) -> String {
+    path.display().to_string()
 }

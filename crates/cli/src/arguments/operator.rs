@@ -5,10 +5,10 @@ use std::path::PathBuf;
 
 use clap::{ArgAction, Args, Subcommand, ValueEnum};
 use key_service::PassphraseCost;
+use key_service::pkcs11::{Token, token_timeout_s};
+use types::report::Usage;
 
 use super::Connection;
-use crate::failure::Usage;
-use crate::operator::{Token, token_timeout_s};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum LiveCommand {

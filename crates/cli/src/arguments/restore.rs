@@ -4,12 +4,12 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 
 use clap::Args;
+use key_service::pkcs11::Token;
 use key_service::{Keyring, ProviderKind};
 use types::Timestamp;
 use zeroize::Zeroizing;
 
 use super::{AttendedArgs, TokenArgs};
-use crate::operator::Token;
 use crate::store::StoreArgs;
 use crate::typed::{self, Shares};
 
@@ -125,7 +125,7 @@ impl RestoreArgs {
     /// The token that opens the root key, if the options name one.
     ///
     /// # Errors
-    /// [`crate::failure::Usage`].
+    /// [`types::report::Usage`].
     pub fn token(&self) -> anyhow::Result<Option<Token>> {
         self.token.token()
     }

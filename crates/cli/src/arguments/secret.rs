@@ -6,9 +6,9 @@ use std::time::Duration;
 use clap::{ArgGroup, Args, Subcommand, ValueEnum};
 use client::Consistency;
 use types::Timestamp;
+use types::report::Usage;
 
 use super::{Connection, PolicyCommand, ProgressArgs, RotationArgs, audit, restore};
-use crate::failure::Usage;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum SecretCommand {

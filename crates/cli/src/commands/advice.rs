@@ -3,12 +3,12 @@
 //! Advice costs another request, and tells no more than the caller may see.
 
 use client::{Client, ErrorCode, ListSecrets, SecretDescription};
+use types::edit_distance;
 
 use super::connect;
 use super::secret::day;
 use crate::arguments::Connection;
 use crate::failure::with_hint;
-use crate::typo;
 
 /// Names that are compared with the one that was typed.
 const COMPARED: i32 = 100;
@@ -77,7 +77,7 @@ fn nearest(typed: &str, names: impl Iterator<Item = String>) -> Vec<String> {
     let most = 1 + typed.chars().count() / 4;
     let distance = |name: &String| {
         let is_longer = name.starts_with(typed);
-        if is_longer { 1 } else { typo::slips(&typed.to_lowercase(), &name.to_lowercase()) }
+        if is_longer { 1 } else { edit_distance::slips(&typed.to_lowercase(), &name.to_lowercase()) }
     };
     let mut near: Vec<(usize, String)> =
         names.map(|name| (distance(&name), name)).filter(|(distance, _)| *distance <= most).collect();

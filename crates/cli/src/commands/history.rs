@@ -8,10 +8,11 @@ use client::identity::Timestamp;
 use client::{Client, GetSecretValue, UpdateSecretVersionStage};
 use difference::{Change, Part};
 use serde_json::json;
+use types::report::Usage;
 use types::shell::quoted;
 
 use super::secret::date_of_second;
-use crate::failure::{Different, Usage};
+use crate::failure::Different;
 use crate::output::{Output, Table};
 
 const CURRENT: &str = "AWSCURRENT";

@@ -1,7 +1,7 @@
 //! `conclave iam`. JSON answers have the member names of the AWS API; dates are RFC 3339, and policies are JSON, not
 //! text.
 
-pub(super) mod json;
+pub(crate) mod json;
 pub(crate) mod sessions;
 mod tables;
 

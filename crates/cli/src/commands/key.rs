@@ -12,14 +12,14 @@ use client::keys::{
     ListGrants, Page, ReEncrypt,
 };
 use serde_json::{Value, json};
+use types::report::Usage;
 
 use super::secret::{date, pair, print_value};
 use super::{block_on, connect, connect_for, resource_policies, shredding};
 use crate::arguments::{
-    AliasCommand, CiphertextArgs, Connection, FreshnessArgs, GrantCommand, KeyCommand, KeyPolicyCommand,
+    AliasCommand, CiphertextArgs, Connection, DocumentArgs, FreshnessArgs, GrantCommand, KeyCommand, KeyPolicyCommand,
+    OneKey, ValueArgs,
 };
-use crate::arguments::{DocumentArgs, OneKey, ValueArgs};
-use crate::failure::Usage;
 use crate::files::read_text_from;
 use crate::output::{Output, Table};
 use crate::stdio;

@@ -6,6 +6,7 @@ use anyhow::Context;
 use client::sessions::{AssumeRoleRequest, GetCallerIdentityRequest, GetSessionTokenRequest};
 use serde::Deserialize;
 use serde_json::json;
+use types::report::Usage;
 
 use super::iam::sessions::code;
 use super::session::{self, Session};
@@ -13,7 +14,6 @@ use super::{block_on, connect, connect_in, warn_of_dates, warn_of_unheeded};
 use crate::arguments::{Connection, LoginArgs};
 use crate::connection::remembered::{self, Remembered};
 use crate::connection::{ConnectionOptions, Environment};
-use crate::failure::Usage;
 use crate::files;
 use crate::output::{Output, note};
 

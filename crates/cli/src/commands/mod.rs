@@ -36,11 +36,12 @@ use std::sync::Once;
 use std::time::SystemTime;
 
 use client::{Builder, Client, Consistency};
+use types::report::Usage;
 
 use self::session::Session;
 use crate::arguments::{Connection, FreshnessArgs};
 use crate::connection::Caller;
-use crate::failure::{self, Credential, Usage};
+use crate::failure::{self, Credential};
 use crate::files::{read_certificates, read_key_pair, read_text};
 use crate::output::warn;
 use crate::validity::not_at;

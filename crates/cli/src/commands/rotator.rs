@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use client::{Client, CreateRotator, RotatorDescription, RotatorKind};
 use serde_json::{Value, json};
+use types::report::Usage;
 
 use super::secret::date;
 use super::{block_on, connect};
 use crate::arguments::{NewRotator, RotatorCommand};
-use crate::failure::Usage;
 use crate::files;
 use crate::output::{Output, Table};
 

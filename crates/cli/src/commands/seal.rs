@@ -12,12 +12,12 @@ use proto::cluster::v1::change_keyring_request::Change;
 use proto::cluster::v1::credential::Credential;
 use serde_json::{Value, json};
 use tonic::Status;
+use types::report::Usage;
 
 use self::nodes::{DEPARTED, Nodes, Told};
 use self::show::{none_if_empty, provider_json, provider_text, status_json, write_status};
 use super::block_on;
 use crate::arguments::{AttendedArgs, Connection, LiveCommand, NewProviderKind, ProviderCommand};
-use crate::failure::Usage;
 use crate::output::Output;
 use crate::typed::{self, Shares};
 

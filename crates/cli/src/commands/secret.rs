@@ -16,15 +16,17 @@ use client::{
 use serde_json::value::RawValue;
 use serde_json::{Map, Value, json};
 use types::Plaintext;
+use types::report::Usage;
 
 use super::{
     access, advice, block_on, connect, connect_for, history, replication, resource_policies, resume, rotation, watch,
 };
 use crate::arguments::{PasswordArgs, SecretCommand, ValueArgs};
-use crate::failure::{Usage, with_hint};
+use crate::failure::with_hint;
 use crate::output::{Output, Table};
 use crate::stdio;
-use crate::{typed, value};
+use crate::typed;
+use crate::value;
 
 const NOTHING_TO_CHANGE: &str = "what is to change? Give --description, --kms-key-id or --from-file";
 

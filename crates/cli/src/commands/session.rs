@@ -13,12 +13,12 @@ use anyhow::Context;
 use client::sessions::Credentials;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
+use types::report::Usage;
 use zeroize::{Zeroize, Zeroizing};
 
 use super::secret::date;
 use crate::arguments::Connection;
 use crate::connection::{Environment, remembered};
-use crate::failure::Usage;
 use crate::files::{self, Access};
 
 /// The file that a session is kept in. It has the form that the AWS CLI takes from a `credential_process`.

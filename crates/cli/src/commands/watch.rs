@@ -5,9 +5,9 @@ use std::io::{self, Write};
 use client::{Client, Watch, WatchEvent, WatchSecrets, WatchedSecret};
 use serde_json::{Map, Value, json};
 use tokio::signal::ctrl_c;
+use types::report::Usage;
 
 use super::secret::{description_json, secret_json};
-use crate::failure::Usage;
 use crate::output::{Output, note};
 use crate::stdio;
 

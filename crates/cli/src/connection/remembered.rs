@@ -3,16 +3,17 @@
 //! A file names the certificate and its key, or the profile of AWS's tools, and holds no secret. So a renewed
 //! certificate counts at once.
 
+use std::fmt;
+use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::PathBuf;
-use std::{fmt, fs};
 
 use serde::{Deserialize, Serialize};
+use types::edit_distance;
 
 use super::Environment;
 use super::aws::{self, AccessKey};
 use crate::files::{self, Access};
-use crate::typo;
 
 const NAME_BYTES: usize = 64;
 
@@ -100,7 +101,7 @@ pub(crate) fn names(environment: Environment<'_>) -> Vec<String> {
 pub(crate) fn find(name: &str, environment: Environment<'_>) -> Result<Remembered, String> {
     look_up(name, environment)?.ok_or_else(|| {
         let names = names(environment);
-        let near = names.iter().find(|known| typo::slips(name, known) <= 2);
+        let near = names.iter().find(|known| edit_distance::slips(name, known) <= 2);
         let others = match (near, names.as_slice()) {
             (Some(near), _) => format!(": did you mean {near}?"),
             (None, []) => ".".to_owned(),

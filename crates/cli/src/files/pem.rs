@@ -5,10 +5,10 @@ use std::path::Path;
 use anyhow::Context;
 use net::pki::PrivateKeyPem;
 use types::pem;
+use types::report::{Usage, with_causes};
 use zeroize::Zeroizing;
 
 use super::text::read_bytes;
-use crate::failure::{Usage, with_causes};
 use crate::output::warn;
 
 /// Reads a CA bundle or a certificate chain, and returns it in canonical PEM. Warns if a part of the file is ignored.

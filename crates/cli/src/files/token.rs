@@ -2,10 +2,10 @@
 
 use std::path::Path;
 
+use types::report::Usage;
 use zeroize::Zeroizing;
 
 use super::text::read_text;
-use crate::failure::Usage;
 
 /// Reads a file that holds one token, without the whitespace around it.
 ///

@@ -8,10 +8,10 @@ use std::time::SystemTime;
 
 use net::pki::{self, CertificateAuthority, PkiError};
 use state::AuthorityRole;
+use types::report::Usage;
 
 use super::OperatorDir;
 use super::node::authority;
-use crate::failure::Usage;
 use crate::files::{self, Access, read_text};
 use crate::validity::date;
 

@@ -6,9 +6,8 @@
 use std::path::Path;
 
 use types::AccessKeyId;
+use types::shell::{path_text, quoted};
 use zeroize::Zeroizing;
-
-pub use types::shell::quoted;
 
 use super::{Credentials, OperatorDir};
 use crate::files::{self, Access};
@@ -110,10 +109,6 @@ pub fn push_line(text: &mut String, name: &str, value: &str) {
     for part in ["export ", name, "=", &quoted(value), "\n"] {
         text.push_str(part);
     }
-}
-
-pub fn path_text(path: &Path) -> String {
-    path.display().to_string()
 }
 
 #[cfg(test)]

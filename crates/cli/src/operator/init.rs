@@ -4,6 +4,7 @@ use std::fmt;
 use std::path::PathBuf;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use key_service::pkcs11::Token;
 use key_service::{
     Barrier, IdempotencyKey, KeyMaterial, Keyfile, Keyring, Passphrase, PassphraseCost, RootKeyProvider, SealedKind,
     Shamir, Share, Unsealed,
@@ -13,21 +14,19 @@ use net::pki::CertificateAuthority;
 use serde::Serialize;
 use state::{Authority, AuthorityRole, Bootstrap, Command, Level, NewAuthority, Proposal, SetAuthorities};
 use storage::codec::encode_proposal;
+use types::bootstrap::{AUTHORITIES_FILE, AUTHORITIES_NAME};
 use types::{AccessKeyId, AccountId, ClusterId, KeyId, Principal, ProposalId, Region, Timestamp};
 use zeroize::Zeroizing;
 
 use super::authorities::{NODE_CA, SERVER_CA};
 use super::node::IssuedToken;
-use super::{AUTHORITIES_FILE, ClusterFile, OperatorDir, Token, discard, must_be_empty};
+use super::{ClusterFile, OperatorDir, discard, must_be_empty};
 use crate::files::{self, Access};
 
 /// Letters and digits that AWS's access key ids are made of.
 const KEY_ID_ALPHABET: &[u8; 32] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
 /// Sixty-four characters, so that a random byte chooses one without bias.
 const SECRET_ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-
-/// The name that the file with the first authorities is sealed under.
-pub const AUTHORITIES_NAME: &[u8] = b"authorities";
 
 /// The root access key.
 pub struct Credentials {
@@ -85,17 +84,6 @@ impl fmt::Debug for InitProvider {
             Self::Pkcs11 { .. } => "Pkcs11",
         })
     }
-}
-
-/// The cost of a passphrase that takes so much memory.
-///
-/// # Errors
-/// With the bounds.
-pub fn passphrase_cost(memory_mib: Option<u32>) -> Result<PassphraseCost, String> {
-    let Some(memory_mib) = memory_mib else { return Ok(PassphraseCost::default()) };
-    let bounds = PassphraseCost::MEMORY_MIB;
-    let refusal = || format!("a passphrase costs {} to {} MiB of memory", bounds.start(), bounds.end());
-    PassphraseCost::with_memory_mib(memory_mib).ok_or_else(refusal)
 }
 
 /// The result.

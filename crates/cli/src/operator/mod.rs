@@ -6,33 +6,30 @@
 mod authorities;
 mod client;
 pub mod env;
-mod init;
+pub(crate) mod init;
 mod node;
-mod token;
 
 use std::path::{Path, PathBuf};
 
+use key_service::passphrase_cost;
+use key_service::pkcs11::Token;
 use serde::{Deserialize, Serialize};
-use types::{AccountId, ClusterId};
-
-pub(crate) use authorities::Authorities;
-pub use init::{AUTHORITIES_NAME, Credentials, InitOptions, InitProvider, Made, init, passphrase_cost};
-pub(crate) use node::take_out;
-pub use node::{
-    Issued, NodeAddresses, NodeOptions, RestoredFiles, Tuning, issue_node, issue_root, reissue_node, write_restored,
-};
-pub use token::Token;
-pub(crate) use token::token_timeout_s;
+use types::edit_distance::slips;
+use types::report::Usage;
+use types::{AccountId, ClusterId, shell};
 
 use crate::arguments::{OperatorCommand, ProviderChoice};
 use crate::commands::seal::write_shares;
-use crate::failure::Usage;
 use crate::output::Output;
 use crate::typed;
-use crate::typo::slips;
 
-/// The file with the first authorities of a cluster, in the operator's directory and then in that of the first node.
-pub const AUTHORITIES_FILE: &str = "bootstrap-authorities";
+pub(crate) use self::authorities::Authorities;
+pub use self::init::{Credentials, InitOptions, InitProvider, Made, init};
+pub(crate) use self::node::take_out;
+pub use self::node::{
+    Issued, NodeAddresses, NodeOptions, RestoredFiles, Tuning, issue_node, issue_root, reissue_node, write_restored,
+};
+
 /// The data directory of a node that systemd runs: its StateDirectory.
 const SYSTEM_DATA_DIR: &str = "/var/lib/conclave/data";
 
@@ -206,7 +203,7 @@ pub(crate) fn run(command: OperatorCommand, output: Output) -> anyhow::Result<()
             client::issue_client(&OperatorDir(args.dir), &args.out, &args.uri)?;
             output.print(&serde_json::json!({ "uri": args.uri, "dir": args.out }), |out| {
                 writeln!(out, "the certificate of {} is in {}", args.uri, args.out.display())?;
-                writeln!(out, "next: conclave iam bind-certificate --certificate-uri {} ...", env::quoted(&args.uri))
+                writeln!(out, "next: conclave iam bind-certificate --certificate-uri {} ...", shell::quoted(&args.uri))
             })
         }
         OperatorCommand::IssueRoot(args) => {

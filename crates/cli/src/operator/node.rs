@@ -8,13 +8,15 @@ use std::time::SystemTime;
 
 use anyhow::Context;
 use key_service::Keyring;
+use key_service::pkcs11::Token;
 use net::ClientIdentity;
 use net::pki::{CertificateAuthority, Issued as IssuedCertificate};
 use serde::{Deserialize, Serialize};
+use types::bootstrap::AUTHORITIES_FILE;
+use types::report::Usage;
 use types::{AccountId, ClusterId, NodeId};
 
-use super::{AUTHORITIES_FILE, OperatorDir, Token, bracketed, discard, must_be_empty};
-use crate::failure::Usage;
+use super::{OperatorDir, bracketed, discard, must_be_empty};
 use crate::files::{self, Access, read_text};
 
 /// The file of a node's directory that the PIN of its token goes into.
@@ -458,7 +460,7 @@ fn configuration(
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
-    use crate::operator::{Credentials, InitOptions, InitProvider, init};
+    use crate::operator::{Credentials, InitOptions, InitProvider};
 
     pub(in crate::operator) fn options(id: u64, data_dir: &str) -> NodeOptions {
         let listen: SocketAddr = "127.0.0.1:1".parse().unwrap();

@@ -3,8 +3,8 @@
 
 use std::ffi::OsString;
 
-use cli::failure::Usage;
 use toml::{Table, Value};
+use types::report::Usage;
 
 const ENV_PREFIX: &str = "CONCLAVE_";
 const SECTIONS: [&str; 18] = [

@@ -6,17 +6,15 @@ use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::Context;
 use cli::files::{self, read_text};
-use cli::operator::env::{path_text, quoted};
 use cli::operator::{self, Credentials, InitOptions, InitProvider, NodeAddresses, NodeOptions, OperatorDir, Tuning};
 use client::Client;
 use rustix::process::Signal;
 use types::NodeId;
+use types::shell::{path_text, quoted};
 
-use super::env;
 use super::layout::{Layout, NodeEntry};
-use super::node;
 use super::options::{DevOptions, Ports, Remembered};
-use super::renewal;
+use super::{env, node, renewal};
 
 /// The node that starts the cluster.
 const FIRST: NodeId = NodeId(1);

@@ -3,7 +3,8 @@
 use anyhow::Context;
 use cli::files::{self, Access};
 use cli::operator::Credentials;
-use cli::operator::env::{key_lines, path_text, push_line, read_key};
+use cli::operator::env::{key_lines, push_line, read_key};
+use types::shell::path_text;
 use zeroize::Zeroizing;
 
 use super::layout::Layout;

@@ -5,12 +5,12 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
-use cli::failure::Usage;
 use cli::files::{self, Access};
 use cli::operator::OperatorDir;
 use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 use types::NodeId;
+use types::report::Usage;
 
 /// One node as `nodes.json` shows it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

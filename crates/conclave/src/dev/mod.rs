@@ -17,16 +17,16 @@ use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 
 use anyhow::Context;
-use cli::failure::Usage;
-use cli::operator::env::{path_text, quoted};
 use cli::output::Output;
 use cli::{DEV_SECRET_ACCESS_KEY, DevArgs, DevCommand};
 use tokio::signal::unix::{SignalKind, signal};
 use types::NodeId;
+use types::report::Usage;
+use types::shell::{path_text, quoted};
 
-use cluster::DevCluster;
-use layout::Layout;
-use options::DevOptions;
+use self::cluster::DevCluster;
+use self::layout::Layout;
+use self::options::DevOptions;
 
 /// Runs `dev` or one of its subcommands.
 pub(crate) fn run(args: DevArgs, output: Output) -> anyhow::Result<()> {

@@ -8,10 +8,10 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use cli::DEV_SECRET_ACCESS_KEY;
-use cli::failure::Usage;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::net::TcpStream;
 use types::NodeId;
+use types::report::Usage;
 
 use super::layout::{Layout, NodeEntry};
 

@@ -4,10 +4,10 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::ops::Range;
 
 use cli::DevArgs;
-use cli::failure::Usage;
 use cli::files::{self, Access};
 use cli::operator::{self, Credentials};
 use serde::{Deserialize, Serialize};
+use types::report::Usage;
 use types::{AccessKeyId, AccountId, NodeId, Region};
 use zeroize::Zeroizing;
 

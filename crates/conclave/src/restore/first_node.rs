@@ -9,9 +9,10 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::Context;
 use cli::RestoreArgs;
-use cli::operator::{NodeAddresses, NodeOptions, RestoredFiles, Token, Tuning, bracketed, regions, write_restored};
+use cli::operator::{NodeAddresses, NodeOptions, RestoredFiles, Tuning, bracketed, regions, write_restored};
 use cli::ownership::own_id;
 use consensus::{Clock, HalfMade, Member, OpenedAuthority, Remains, found_node, trusted_authorities};
+use key_service::pkcs11::Token;
 use key_service::{Barrier, Keyring, SealedKind};
 use net::pki::{CertificateAuthority, Issued};
 use rustix::fs::{Access, access};

@@ -4,18 +4,18 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use backups::{Meter, OpenBackup, opens_with};
-use cli::failure::Usage;
 use cli::opening::{keyfile, unseal};
-use cli::operator::Token;
 use cli::progress::Progress;
 use cli::{RestoreArgs, Typed};
 use consensus::Remains;
+use key_service::pkcs11::Token;
 use key_service::{Barrier, Keyring, Unsealed};
 use service::Given;
 use state::{Lineage, State};
 use storage::Head;
 use storage::backup::BackupHeader;
 use types::Plaintext;
+use types::report::Usage;
 
 use super::audit::AuditRestore;
 use super::sources::{Position, SKIP_ADVICE, Source, Sources};

@@ -2,9 +2,9 @@
 
 use std::io::{self, Write};
 
-use cli::failure::Usage;
 use serde_json::{Value, json};
 use state::{CredentialKind, Holder, RevokedCredential, State};
+use types::report::Usage;
 
 use super::summary::counted;
 

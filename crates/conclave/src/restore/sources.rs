@@ -7,9 +7,9 @@ use std::path::PathBuf;
 use anyhow::Context;
 use backups::{BackupName, Found, Listing, Meter, OpenBackup, Place};
 use cli::RestoreArgs;
-use cli::failure::Usage;
 use cli::store::{locate, place};
 use storage::backup::{BackupError, BackupHeader};
+use types::report::Usage;
 
 /// The remedy for any file that cannot be used.
 pub(super) const SKIP_ADVICE: &str = "Fix that, or pass --skip-unreadable to restore without it: its changes are then \

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use backups::BackupName;
 use clap::Parser;
-use cli::operator::{Credentials, InitOptions, InitProvider, OperatorDir, init};
+use cli::operator::{Credentials, InitOptions, InitProvider, OperatorDir};
 use consensus::{HalfMade, check_data_dir};
 use key_service::{Barrier, Keyfile, SealedKind};
 use state::{Envelope, Found, Level, Levels, Lineage, State};

@@ -16,11 +16,11 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use cli::files;
-use cli::operator::{AUTHORITIES_FILE, AUTHORITIES_NAME};
 use consensus::{Member, Proposal, ProposeError, Replica};
 use key_service::{Barrier, SealedKind};
 use state::{AuthorityRole, Command, Refusal};
 use storage::codec::decode_proposal;
+use types::bootstrap::{AUTHORITIES_FILE, AUTHORITIES_NAME};
 
 /// Time for one attempt; without a quorum they go on.
 const ATTEMPT: Duration = Duration::from_secs(10);

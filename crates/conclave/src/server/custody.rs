@@ -9,12 +9,11 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use audit::NodeTrail;
-use cli::failure::with_causes;
 use cli::files::{self, Access};
-use cli::operator::passphrase_cost;
 use jiff::Timestamp as Moment;
 use key_service::{
     Barrier, ChangeError, Keyring, Passphrase, ProviderName, RootKeyProvider, Shamir, UnsealError, VerifyError,
+    passphrase_cost,
 };
 use serde::{Deserialize, Serialize};
 use service::{
@@ -22,6 +21,7 @@ use service::{
     ProviderReport, SealStatus, TermKeeper, Terms,
 };
 use tokio_util::sync::CancellationToken;
+use types::report::with_causes;
 use types::{ClusterId, NodeId, Timestamp, limits};
 use zeroize::Zeroizing;
 

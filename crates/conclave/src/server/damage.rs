@@ -2,10 +2,10 @@
 
 use std::path::{Path, PathBuf};
 
-use cli::failure::with_causes;
 use consensus::StartError;
 use storage::StateStoreError;
 use storage::log::LogError;
+use types::report::with_causes;
 
 const WAY_OUT: &str = "Nothing that the cluster acknowledged is lost while a majority of nodes is whole. Do not repair \
                        or delete anything in it: give the machine a node with a new id, which `conclave server \

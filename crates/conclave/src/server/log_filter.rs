@@ -1,9 +1,9 @@
 //! The filter of the log, read strictly: a word that is no level would silence everything.
 
-use cli::failure::Usage;
-use cli::typo::slips;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::LevelFilter;
+use types::edit_distance::slips;
+use types::report::Usage;
 
 const LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
 /// Names of levels elsewhere, and ours for them.

@@ -10,7 +10,7 @@
 //! for them, so they name no secret, no account and no caller, and their text is made once a second at most.
 //! `deploy/observability/README.md` lists them, and a test compares that list with a running node.
 
-pub(super) mod load;
+pub(crate) mod load;
 mod sheet;
 mod sources;
 

@@ -8,10 +8,10 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail, ensure};
 use cli::ServerArgs;
-use cli::failure::Usage;
-use cli::operator::env::{path_text, quoted};
 use cli::ownership::{self, own_id, user};
 use rustix::fs::Access;
+use types::report::Usage;
+use types::shell::{path_text, quoted};
 
 use super::key_pair::RENEWED;
 use crate::config::Config;

@@ -3,14 +3,13 @@
 use std::path::Path;
 
 use anyhow::Context;
-use cli::failure::with_causes;
-use cli::files;
-use cli::ownership;
+use cli::{files, ownership};
 use key_service::{
     Barrier, Candidates, Keyfile, Keyring, Passphrase, PassphraseCost, ProviderKind, ProviderName, RootKeyProvider,
     Shamir, Share, ShareSet, UnsealError,
 };
 use service::Given;
+use types::report::with_causes;
 use zeroize::Zeroizing;
 
 use crate::config::{Config, Keys};

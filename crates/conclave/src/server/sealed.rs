@@ -20,9 +20,7 @@ use axum::Router;
 use axum::extract::Request;
 use axum::response::IntoResponse;
 use axum::routing::get;
-use cli::VERSION;
-use cli::failure::with_causes;
-use cli::files;
+use cli::{VERSION, files};
 use consensus::SealedPeer;
 use http::StatusCode;
 use key_service::{Barrier, Keyring, ProviderKind, Share};
@@ -36,6 +34,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tonic::{Response, Status};
 use tower::ServiceExt;
+use types::report::with_causes;
 use types::{ApiError, ErrorCode, Plaintext, Timestamp, limits};
 use uuid::Uuid;
 use zeroize::Zeroizing;
@@ -44,12 +43,12 @@ use self::attempts::{Attempt, Attempts};
 use self::log_lines::LogLines;
 use self::shares::Shares;
 use super::client_port::{SEAL_SERVICE, is_grpc};
-use super::custody;
 use super::expelled::refused;
 use super::providers::{self, AtHand};
 use super::shutdown::Signals;
 use super::{
-    Port, Tls, client_limits, peers_file, root_certificates, serve_on, serve_peers_on, stop_serving, term_count,
+    Port, Tls, client_limits, custody, peers_file, root_certificates, serve_on, serve_peers_on, stop_serving,
+    term_count,
 };
 use crate::config::Config;
 

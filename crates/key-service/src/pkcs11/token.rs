@@ -5,10 +5,9 @@ use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use key_service::{Pkcs11, Pkcs11Config, ProviderError};
 use serde::Deserialize;
 
-use crate::arguments::PKCS11_HELPER;
+use crate::{Pkcs11, Pkcs11Config, ProviderError};
 
 /// Seconds that an answer of a token may take.
 const TOKEN_TIMEOUT_S: RangeInclusive<u64> = 1..=600;
@@ -16,6 +15,9 @@ const TOKEN_TIMEOUT_S: RangeInclusive<u64> = 1..=600;
 const TOKEN_VARIABLES: usize = 64;
 /// This program, also after its file has been replaced by a newer one.
 const OWN_PROGRAM: &str = "/proc/self/exe";
+
+/// The hidden command that a token's library is loaded by.
+pub const PKCS11_HELPER: &str = "pkcs11-helper";
 
 /// A token that opens the root key, by way of its maker's PKCS#11 library.
 #[derive(Clone, Debug, Deserialize)]
@@ -40,22 +42,32 @@ pub struct Token {
     pub refused_pin_note: Option<PathBuf>,
 }
 
+/// An invalid setting of a [`Token`].
+#[derive(Debug, thiserror::Error)]
+#[error("[keys.pkcs11] {key}: {expected}")]
+pub struct InvalidToken {
+    key: &'static str,
+    expected: &'static str,
+}
+
 impl Token {
     /// Finds faults that the configuration shows by itself.
     ///
     /// # Errors
     /// The key of the configuration that is wrong.
-    pub fn check(&self) -> anyhow::Result<()> {
+    pub fn check(&self) -> Result<(), InvalidToken> {
+        let require =
+            |is_valid: bool, key, expected| if is_valid { Ok(()) } else { Err(InvalidToken { key, expected }) };
         // The process that loads the library has another working directory.
         for (name, path) in [("module", &self.module), ("pin_file", &self.pin_file)] {
-            anyhow::ensure!(path.is_absolute(), "[keys.pkcs11] {name}: an absolute path");
+            require(path.is_absolute(), name, "an absolute path")?;
         }
-        anyhow::ensure!(TOKEN_TIMEOUT_S.contains(&self.timeout_s), "[keys.pkcs11] timeout_s: 1 to 600");
-        anyhow::ensure!(self.environment.len() <= TOKEN_VARIABLES, "[keys.pkcs11] environment: at most 64 variables");
+        require(TOKEN_TIMEOUT_S.contains(&self.timeout_s), "timeout_s", "1 to 600")?;
+        require(self.environment.len() <= TOKEN_VARIABLES, "environment", "at most 64 variables")?;
         let is_variable = |(name, value): (&String, &String)| {
             !name.is_empty() && !name.contains(['=', '\0']) && !value.contains('\0')
         };
-        anyhow::ensure!(self.environment.iter().all(is_variable), "[keys.pkcs11] environment: NAME = \"value\"");
+        require(self.environment.iter().all(is_variable), "environment", "NAME = \"value\"")?;
         Ok(())
     }
 
@@ -79,6 +91,6 @@ impl Token {
 }
 
 /// Long enough for a module on the network, and short enough for an operator who waits for a start.
-pub(crate) const fn token_timeout_s() -> u64 {
+pub const fn token_timeout_s() -> u64 {
     30
 }
