@@ -8,10 +8,10 @@ use clap_complete::Shell;
 use key_service::pkcs11::PKCS11_HELPER;
 use state::{Level, Levels};
 use types::rotation::ROTATOR_HELPER;
+use version::VERSION;
 
 use crate::connection::{ConnectionOptions, HEADING};
 use crate::output::Output;
-use crate::version::VERSION;
 
 pub(crate) use self::account::AccountCommand;
 pub(crate) use self::audit::{AuditCommand, EventArgs, ReplayArgs};

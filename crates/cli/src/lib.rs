@@ -8,18 +8,15 @@ mod arguments;
 mod commands;
 mod connection;
 pub mod failure;
-pub mod files;
+pub(crate) mod input;
 pub mod opening;
 pub mod operator;
 pub mod output;
-pub mod ownership;
 pub mod progress;
 mod stdio;
 pub mod store;
 mod typed;
-pub mod validity;
 mod value;
-mod version;
 
 use std::path::Path;
 use std::process::ExitCode;
@@ -27,7 +24,6 @@ use std::process::ExitCode;
 use key_service::Barrier;
 
 pub use crate::arguments::{DEV_SECRET_ACCESS_KEY, DevArgs, DevCommand, RestoreArgs, ServerArgs, Typed};
-pub use crate::version::VERSION;
 
 use crate::arguments::Command;
 use crate::output::Output;

@@ -78,7 +78,7 @@ pub fn unseal(backup: &BackupHeader, providers: &[&dyn RootKeyProvider]) -> anyh
 /// # Errors
 /// A file that is none, or is open to others.
 pub fn keyfile(path: &Path) -> anyhow::Result<Keyfile> {
-    crate::files::must_be_private(path)?;
+    files::must_be_private(path)?;
     Ok(Keyfile::open(path)?)
 }
 

@@ -41,7 +41,7 @@ pub fn place(address: &str, options: &StoreArgs) -> anyhow::Result<Place> {
     }
     let OfStore { access_key, endpoint, region, ca, addressing_style } =
         OfStore::read(options.s3_profile.as_deref(), Environment::of_process()).map_err(Usage)?;
-    let authorities = ca.as_deref().map(crate::files::read_certificates).transpose()?;
+    let authorities = ca.as_deref().map(crate::input::read_certificates).transpose()?;
     let credentials = access_key.and_then(|key| {
         Some(Credentials { access_key_id: key.id, secret_access_key: key.secret?, session_token: key.session_token })
     });

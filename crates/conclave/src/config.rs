@@ -5,6 +5,7 @@ mod environment;
 mod monitoring;
 
 use std::collections::BTreeMap;
+use std::io::{self, Write};
 use std::net::SocketAddr;
 use std::num::NonZeroU32;
 use std::ops::RangeInclusive;
@@ -12,7 +13,6 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use audit::TrailOptions;
-use cli::files;
 use consensus::{DataDirError, is_half_made};
 use key_service::TermBounds;
 use key_service::pkcs11::Token;
@@ -745,6 +745,14 @@ fn dial<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BTreeMap<NodeId, S
         }
     }
     Ok(by_id)
+}
+
+/// Reads a certificate file that the configuration names. A warning goes to stderr, because `--check` has no log.
+pub(crate) fn read_certificates(path: &Path) -> anyhow::Result<String> {
+    files::read_certificates(path, |warning| {
+        // A closed stderr must not prevent startup.
+        let _closed = writeln!(io::stderr(), "warning: {warning}");
+    })
 }
 
 /// The example with its data in that directory.

@@ -52,8 +52,6 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use anyhow::Context;
 use axum::Router;
 use cli::ServerArgs;
-use cli::VERSION;
-use cli::files;
 use cli::output::Output;
 use consensus::{KnownPeers, Member, Patience, PeerTrust, Replica, ReplicaConfig};
 use key_service::Barrier;
@@ -71,9 +69,7 @@ use tracing_subscriber::layer::Context as LogContext;
 use tracing_subscriber::prelude::*;
 use tracing_subscriber::{EnvFilter, Layer};
 use types::Timestamp;
-
-use crate::config::{Config, LogFormat};
-use crate::harden;
+use version::VERSION;
 
 use self::console_port::ConsolePort;
 use self::custody::Custody;
@@ -86,6 +82,8 @@ use self::term_count::TermCount;
 use self::tls::Tls;
 use self::trail::OfPeers;
 use self::unjoined::Unjoined;
+use crate::config::{Config, LogFormat};
+use crate::harden;
 
 pub(crate) use self::providers::{AtHand, barrier};
 

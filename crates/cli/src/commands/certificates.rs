@@ -13,7 +13,7 @@ use zeroize::Zeroizing;
 use super::connect;
 use super::secret::{date, day};
 use crate::arguments::{AuthorityArgs, AuthorityCommand, ClientCaArgs, ClientCaCommand};
-use crate::files::read_certificates;
+use crate::input::read_certificates;
 use crate::operator::Authorities;
 use crate::output::Output;
 

@@ -35,7 +35,7 @@ use crate::arguments::{
     AttachmentCommand, CertificateCommand, Connection, GroupCommand, IamAccountCommand, IamCommand,
     InlinePolicyCommand, ManagedPolicyCommand, RoleCommand, UserCommand,
 };
-use crate::files::policy_of;
+use crate::input::policy_of;
 use crate::output::Output;
 use crate::stdio;
 

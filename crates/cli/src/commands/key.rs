@@ -11,6 +11,7 @@ use client::keys::{
     Alias, CreateGrant, CreateKey, Decrypt, Encrypt, GenerateDataKey, Grant, KeyEntry, KeyMetadata, KeyRotation, Keys,
     ListGrants, Page, ReEncrypt,
 };
+use files::read_text_from;
 use serde_json::{Value, json};
 use types::report::Usage;
 
@@ -20,7 +21,6 @@ use crate::arguments::{
     AliasCommand, CiphertextArgs, Connection, DocumentArgs, FreshnessArgs, GrantCommand, KeyCommand, KeyPolicyCommand,
     OneKey, ValueArgs,
 };
-use crate::files::read_text_from;
 use crate::output::{Output, Table};
 use crate::stdio;
 use crate::value;

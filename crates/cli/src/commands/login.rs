@@ -14,7 +14,6 @@ use super::{block_on, connect, connect_in, warn_of_dates, warn_of_unheeded};
 use crate::arguments::{Connection, LoginArgs};
 use crate::connection::remembered::{self, Remembered};
 use crate::connection::{ConnectionOptions, Environment};
-use crate::files;
 use crate::output::{Output, note};
 
 /// The name of a role's session that was given none.

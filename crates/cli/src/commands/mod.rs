@@ -36,15 +36,16 @@ use std::sync::Once;
 use std::time::SystemTime;
 
 use client::{Builder, Client, Consistency};
+use files::read_text;
+use files::validity::not_at;
 use types::report::Usage;
 
 use self::session::Session;
 use crate::arguments::{Connection, FreshnessArgs};
 use crate::connection::Caller;
 use crate::failure::{self, Credential};
-use crate::files::{read_certificates, read_key_pair, read_text};
+use crate::input::{read_certificates, read_key_pair};
 use crate::output::warn;
-use crate::validity::not_at;
 
 /// Runs one command against the cluster.
 fn block_on<T>(work: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use client::Client;
 use client::sessions::GetCallerIdentityRequest;
+use files::Access;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
@@ -18,7 +19,6 @@ use super::{block_on, connect_in};
 use crate::arguments::Connection;
 use crate::connection::aws::{AccessKey, Settings};
 use crate::connection::{Environment, remembered};
-use crate::files::{self, Access};
 use crate::output::warn;
 
 /// Time for the two questions: the command itself waits for them.

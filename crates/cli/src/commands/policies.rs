@@ -17,7 +17,7 @@ use super::iam::identity;
 use super::iam::json::Json;
 use super::secret::pair;
 use crate::arguments::{Connection, IamPolicyCommand, KindOfPolicy};
-use crate::files::read_policy;
+use crate::input::read_policy;
 use crate::output::{Output, Table, note, warn};
 
 /// Runs a question.

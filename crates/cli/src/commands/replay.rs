@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::audit::{covers, each, members};
 use super::connect;
 use crate::arguments::{Connection, EventArgs, ReplayArgs};
-use crate::files::read_policy;
+use crate::input::read_policy;
 use crate::output::{Output, Table, note, warn};
 use crate::stdio;
 

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::{connect, policies};
 use crate::arguments::{DocumentArgs, PolicyCommand};
-use crate::files::read_policy;
+use crate::input::read_policy;
 use crate::output::Output;
 use crate::stdio;
 

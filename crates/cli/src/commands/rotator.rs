@@ -9,7 +9,7 @@ use types::report::Usage;
 use super::secret::date;
 use super::{block_on, connect};
 use crate::arguments::{NewRotator, RotatorCommand};
-use crate::files;
+use crate::input;
 use crate::output::{Output, Table};
 
 /// Runs a command on rotators.
@@ -60,7 +60,7 @@ fn request(name: String, new: NewRotator) -> anyhow::Result<CreateRotator> {
     };
     let mut request = CreateRotator::new(name, kind);
     if let Some(ca) = &new.rotator_ca {
-        request = request.ca(files::read_certificates(ca)?);
+        request = request.ca(input::read_certificates(ca)?);
     }
     if let Some(mode) = new.tls_mode {
         request = request.tls_mode(mode);

@@ -11,6 +11,7 @@ use std::time::SystemTime;
 
 use anyhow::Context;
 use client::sessions::Credentials;
+use files::Access;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use types::report::Usage;
@@ -19,7 +20,6 @@ use zeroize::{Zeroize, Zeroizing};
 use super::secret::date;
 use crate::arguments::Connection;
 use crate::connection::{Environment, remembered};
-use crate::files::{self, Access};
 
 /// The file that a session is kept in. It has the form that the AWS CLI takes from a `credential_process`.
 #[derive(Deserialize, Serialize)]

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use anyhow::Context;
 use audit::{Anchor, Head, KNOWN_GAP};
 use client::{NodeTrail, TrailChain, TrailFault};
+use files::read_text;
 use key_service::Barrier;
 use serde_json::{Value, json};
 use types::{ClusterId, NodeId, Timestamp};
@@ -17,7 +18,6 @@ use super::connect;
 use crate::OpenBarrier;
 use crate::arguments::{TrailCommand, VerifyArgs};
 use crate::failure::Different;
-use crate::files::read_text;
 use crate::output::{Output, warn};
 
 /// First word of a line with an anchor, and the number of its words.

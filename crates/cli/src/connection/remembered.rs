@@ -8,12 +8,12 @@ use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::PathBuf;
 
+use files::Access;
 use serde::{Deserialize, Serialize};
 use types::edit_distance;
 
 use super::Environment;
 use super::aws::{self, AccessKey};
-use crate::files::{self, Access};
 
 const NAME_BYTES: usize = 64;
 

@@ -6,14 +6,15 @@
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
+use files::validity::date;
+use files::{Access, read_text};
 use net::pki::{self, CertificateAuthority, PkiError};
 use state::AuthorityRole;
 use types::report::Usage;
 
 use super::OperatorDir;
 use super::node::authority;
-use crate::files::{self, Access, read_text};
-use crate::validity::date;
+use crate::input;
 
 /// Name of the authority that signs the certificates of client ports.
 pub(super) const SERVER_CA: &str = "conclave server CA";
@@ -56,11 +57,11 @@ impl Authorities {
     pub(crate) fn reconcile(&self, role: AuthorityRole, of_cluster: &str) -> anyhow::Result<bool> {
         let [certificate, key] = self.files(role);
         let pending = next_to(&certificate);
-        if pending.exists() && pki::have_one_key(&files::read_certificates(&pending)?, of_cluster) {
+        if pending.exists() && pki::have_one_key(&input::read_certificates(&pending)?, of_cluster) {
             self.settle(role, &authority(&pending, &next_to(&key))?)?;
             return Ok(true);
         }
-        let own = certificate.exists().then(|| files::read_certificates(&certificate)).transpose()?;
+        let own = certificate.exists().then(|| input::read_certificates(&certificate)).transpose()?;
         if own.as_ref().is_some_and(|own| pki::have_one_key(own, of_cluster)) {
             return Ok(false);
         }
@@ -136,7 +137,7 @@ impl Authorities {
     /// # Errors
     /// When the file cannot be read or written.
     pub(crate) fn forget(&self, former: &str) -> anyhow::Result<()> {
-        let known = pki::certificates(&files::read_certificates(&self.0.client_ca())?)?;
+        let known = pki::certificates(&input::read_certificates(&self.0.client_ca())?)?;
         let left: Vec<&str> =
             known.iter().filter(|known| !pki::have_one_key(known, former)).map(String::as_str).collect();
         if left.is_empty() || left.len() == known.len() {
@@ -152,7 +153,7 @@ impl Authorities {
     /// A file that cannot be read or written.
     pub(crate) fn trust_only(&self, server_ca: &str) -> anyhow::Result<PathBuf> {
         let path = self.0.client_ca();
-        let mut bundle = pki::certificates(&files::read_certificates(&path)?)?;
+        let mut bundle = pki::certificates(&input::read_certificates(&path)?)?;
         if pki::may_sign_authorities(&bundle[0])? {
             bundle[0] = authority(&path, &self.0.client_ca_key())?.restricted_to_clients()?;
             bundle.retain(|known| !pki::have_one_key(known, server_ca));

@@ -5,7 +5,6 @@ use std::time::SystemTime;
 
 use super::node::{authority, write_issued};
 use super::{OperatorDir, must_be_empty};
-use crate::files;
 
 /// The common name, which no program looks at: the URI may be longer than a common name can be.
 const COMMON_NAME: &str = "conclave client";

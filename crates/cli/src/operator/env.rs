@@ -5,12 +5,12 @@
 
 use std::path::Path;
 
+use files::Access;
 use types::AccessKeyId;
 use types::shell::{path_text, quoted};
 use zeroize::Zeroizing;
 
 use super::{Credentials, OperatorDir};
-use crate::files::{self, Access};
 
 const ACCESS_KEY_ID: &str = "AWS_ACCESS_KEY_ID";
 const SECRET_ACCESS_KEY: &str = "AWS_SECRET_ACCESS_KEY";

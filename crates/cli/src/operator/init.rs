@@ -4,6 +4,7 @@ use std::fmt;
 use std::path::PathBuf;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use files::Access;
 use key_service::pkcs11::Token;
 use key_service::{
     Barrier, IdempotencyKey, KeyMaterial, Keyfile, Keyring, Passphrase, PassphraseCost, RootKeyProvider, SealedKind,
@@ -21,7 +22,6 @@ use zeroize::Zeroizing;
 use super::authorities::{NODE_CA, SERVER_CA};
 use super::node::IssuedToken;
 use super::{ClusterFile, OperatorDir, discard, must_be_empty};
-use crate::files::{self, Access};
 
 /// Letters and digits that AWS's access key ids are made of.
 const KEY_ID_ALPHABET: &[u8; 32] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";

@@ -89,7 +89,7 @@ pub(crate) struct ClusterFile {
 impl OperatorDir {
     /// Reads `cluster.json`.
     pub(crate) fn read_cluster(&self) -> anyhow::Result<(ClusterFile, ClusterId)> {
-        let text = crate::files::read_text(&self.cluster())?;
+        let text = files::read_text(&self.cluster())?;
         let file: ClusterFile = serde_json::from_str(&text)?;
         let id = file.cluster_id.parse()?;
         Ok((file, id))

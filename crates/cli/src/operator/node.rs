@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use anyhow::Context;
+use files::{Access, read_text};
 use key_service::Keyring;
 use key_service::pkcs11::Token;
 use net::ClientIdentity;
@@ -17,7 +18,7 @@ use types::report::Usage;
 use types::{AccountId, ClusterId, NodeId};
 
 use super::{OperatorDir, bracketed, discard, must_be_empty};
-use crate::files::{self, Access, read_text};
+use crate::input;
 
 /// The file of a node's directory that the PIN of its token goes into.
 const PIN_FILE: &str = "token.pin";
@@ -391,7 +392,7 @@ fn read_beginnings(operator: &OperatorDir) -> anyhow::Result<Vec<Beginning>> {
 }
 
 pub(super) fn authority(certificate: &Path, key: &Path) -> anyhow::Result<CertificateAuthority> {
-    CertificateAuthority::from_pem(&files::read_certificates(certificate)?, files::read_private_key(key)?)
+    CertificateAuthority::from_pem(&input::read_certificates(certificate)?, input::read_private_key(key)?)
         .with_context(|| format!("cannot use {} with {}", certificate.display(), key.display()))
 }
 

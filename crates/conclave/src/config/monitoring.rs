@@ -3,12 +3,11 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, anyhow, ensure};
-use cli::files;
 use serde::Deserialize;
 use service::{Destinations, MailServer, MailTls, NotifySettings, Prices, TrialKind};
 use types::{Decimal, Plaintext};
 
-use super::host_and_port;
+use super::{host_and_port, read_certificates};
 
 /// Bytes that a key for signatures has at least.
 const SIGNING_KEY_BYTES: usize = 16;
@@ -61,7 +60,7 @@ impl Notify {
         Ok(NotifySettings {
             webhooks: self.webhooks()?,
             allow_loopback: self.allow_loopback,
-            authorities: self.ca.as_deref().map(files::read_certificates).transpose()?,
+            authorities: self.ca.as_deref().map(read_certificates).transpose()?,
             signing_key,
             mail: self.smtp.as_ref().map(Smtp::server).transpose()?,
         })
@@ -101,7 +100,7 @@ impl Smtp {
             host,
             port,
             tls: self.tls,
-            authorities: self.ca.as_deref().map(files::read_certificates).transpose()?,
+            authorities: self.ca.as_deref().map(read_certificates).transpose()?,
             login: self.username.clone().zip(self.password_file.as_deref().map(private).transpose()?),
             from: self.from.clone(),
             domains: self.allow_domains.clone(),

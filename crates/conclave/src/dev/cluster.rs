@@ -5,9 +5,9 @@ use std::process::Child;
 use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::Context;
-use cli::files::{self, read_text};
 use cli::operator::{self, Credentials, InitOptions, InitProvider, NodeAddresses, NodeOptions, OperatorDir, Tuning};
 use client::Client;
+use files::read_text;
 use rustix::process::Signal;
 use types::NodeId;
 use types::shell::{path_text, quoted};

@@ -1,9 +1,9 @@
 //! The `env` file: what a shell sources so that every AWS SDK and the `conclave` command find the cluster.
 
 use anyhow::Context;
-use cli::files::{self, Access};
 use cli::operator::Credentials;
 use cli::operator::env::{key_lines, push_line, read_key};
+use files::Access;
 use types::shell::path_text;
 use zeroize::Zeroizing;
 

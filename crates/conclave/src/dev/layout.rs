@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
-use cli::files::{self, Access};
 use cli::operator::OperatorDir;
+use files::Access;
 use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 use types::NodeId;

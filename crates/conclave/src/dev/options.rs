@@ -4,8 +4,8 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::ops::Range;
 
 use cli::DevArgs;
-use cli::files::{self, Access};
 use cli::operator::{self, Credentials};
+use files::Access;
 use serde::{Deserialize, Serialize};
 use types::report::Usage;
 use types::{AccessKeyId, AccountId, NodeId, Region};

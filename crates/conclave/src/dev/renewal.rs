@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use anyhow::Context;
-use cli::files::read_text;
 use cli::operator;
+use files::read_text;
 use net::pki;
 use types::{AccountId, NodeId};
 
@@ -71,9 +71,9 @@ fn replace(
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use cli::files;
     use cli::operator::{Credentials, InitOptions, InitProvider, NodeAddresses, NodeOptions, Tuning};
+
+    use super::*;
 
     #[test]
     fn certificates_are_renewed_in_their_last_month_and_not_before() {

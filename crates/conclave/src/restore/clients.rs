@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use anyhow::Context;
 use cli::RestoreArgs;
-use cli::files::read_text;
+use files::read_text;
 use net::pki::{CertificateAuthority, PrivateKeyPem, certificates};
 use state::{AuthorityRole, State};
 

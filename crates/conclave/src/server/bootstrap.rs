@@ -15,7 +15,6 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
-use cli::files;
 use consensus::{Member, Proposal, ProposeError, Replica};
 use key_service::{Barrier, SealedKind};
 use state::{AuthorityRole, Command, Refusal};

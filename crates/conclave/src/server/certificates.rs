@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, SystemTime};
 
-use cli::validity::{date, not_at, seconds};
+use files::validity::{date, not_at, seconds};
 use net::ListenerStats;
 
 use super::metrics::Sheet;

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use audit::NodeTrail;
-use cli::files::{self, Access};
+use files::Access;
 use jiff::Timestamp as Moment;
 use key_service::{
     Barrier, ChangeError, Keyring, Passphrase, ProviderName, RootKeyProvider, Shamir, UnsealError, VerifyError,

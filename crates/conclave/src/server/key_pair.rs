@@ -8,8 +8,8 @@ use std::path::PathBuf;
 use std::time::SystemTime;
 
 use anyhow::Context;
-use cli::files::{self, Access, read_text};
-use cli::validity::not_at;
+use files::validity::not_at;
+use files::{Access, read_text};
 use key_service::{open_successor, seal_successor};
 use net::pki::{self, Issued, PrivateKeyPem};
 use net::tls::check_key_pair;

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use cli::files::{self, Access};
 use consensus::{KnownPeers, PeerTrust, Replica};
+use files::Access;
 use serde::{Deserialize, Serialize};
 use types::NodeId;
 

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail, ensure};
 use cli::ServerArgs;
-use cli::ownership::{self, own_id, user};
+use files::ownership::{self, own_id, user};
 use rustix::fs::Access;
 use types::report::Usage;
 use types::shell::{path_text, quoted};

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use anyhow::Context;
-use cli::{files, ownership};
+use files::ownership;
 use key_service::{
     Barrier, Candidates, Keyfile, Keyring, Passphrase, PassphraseCost, ProviderKind, ProviderName, RootKeyProvider,
     Shamir, Share, ShareSet, UnsealError,

@@ -12,8 +12,8 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use anyhow::Context;
-use cli::validity::{date, seconds};
 use consensus::{AccessChanges, Replica, trusted_authorities};
+use files::validity::{date, seconds};
 use net::pki::{self, Issued};
 use state::{AuthorityRole, CertificateNote, Command, EndingClient, NodeCertificates, NoteCertificates, State};
 use tokio::signal::unix::{SignalKind, signal};

@@ -12,8 +12,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
-use cli::files::{self, Access};
 use consensus::{AccessChanges, Published};
+use files::Access;
 use net::ClientIdentity;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};

@@ -20,7 +20,6 @@ use axum::Router;
 use axum::extract::Request;
 use axum::response::IntoResponse;
 use axum::routing::get;
-use cli::{VERSION, files};
 use consensus::SealedPeer;
 use http::StatusCode;
 use key_service::{Barrier, Keyring, ProviderKind, Share};
@@ -37,6 +36,7 @@ use tower::ServiceExt;
 use types::report::with_causes;
 use types::{ApiError, ErrorCode, Plaintext, Timestamp, limits};
 use uuid::Uuid;
+use version::VERSION;
 use zeroize::Zeroizing;
 
 use self::attempts::{Attempt, Attempts};

@@ -19,18 +19,18 @@ use std::time::Duration;
 
 use anyhow::Context;
 use audit::NodeTrail;
-use cli::files;
 use net::Trust;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
 use self::feed::Feed;
-pub(super) use self::feed::Progress;
 use self::file::FileSink;
 use self::https::HttpsSink;
 use self::syslog::SyslogSink;
 use super::trail::FOLDER;
-use crate::config::Config;
+use crate::config::{Config, read_certificates};
+
+pub(super) use self::feed::Progress;
 
 /// Interval at which an idle sink polls the trail.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -223,13 +223,13 @@ impl Authorities {
 
 /// Reads a file of certificates without parsing it. A binary file gets the parser's error, which names its format.
 fn read_pem(path: &Path) -> anyhow::Result<String> {
-    files::read_text(path).or_else(|_| files::read_certificates(path))
+    files::read_text(path).or_else(|_| read_certificates(path))
 }
 
 /// Checks that `ca`, or else the system, provides usable CA certificates.
 fn validate_authorities(ca: Option<&Path>) -> anyhow::Result<()> {
     match ca {
-        Some(path) => files::read_certificates(path).map(drop).context("ca"),
+        Some(path) => read_certificates(path).map(drop).context("ca"),
         None => Authorities(None).trust().client_config(None).map(drop).context("ca is not set"),
     }
 }

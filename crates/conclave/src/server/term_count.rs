@@ -16,8 +16,8 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use cli::files::{self, Access};
 use consensus::Replica;
+use files::Access;
 use key_service::{Barrier, Keyring};
 use serde::{Deserialize, Serialize};
 

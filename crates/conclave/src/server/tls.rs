@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use anyhow::Context;
-use cli::files::read_text;
+use files::read_text;
 use net::pki::{self, Issued};
 use net::tls::{PeerDialer, ServerTls, TlsError, client_port_server_config};
 use state::AuthorityRole;

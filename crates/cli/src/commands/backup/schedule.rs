@@ -10,11 +10,11 @@ use client::backups::{
 use serde_json::{Value, json};
 use types::Timestamp;
 
-use super::super::connect;
 use super::told_time;
 use super::words::{size, span};
 use crate::arguments::ScheduleCommand;
-use crate::files;
+use crate::commands::connect;
+use crate::input;
 use crate::output::{Output, note};
 
 const NOT_THERE: &str = "the cluster makes no backups by itself: `conclave backup schedule set` has it do so";
@@ -40,7 +40,7 @@ pub(super) async fn run(command: ScheduleCommand, output: Output) -> anyhow::Res
                 endpoint_url,
                 region: s3_region,
                 virtual_hosted: s3_addressing_style.as_deref() == Some("virtual"),
-                certificate_authorities: s3_ca.as_deref().map(files::read_certificates).transpose()?,
+                certificate_authorities: s3_ca.as_deref().map(input::read_certificates).transpose()?,
                 credentials_secret,
                 full,
                 every_seconds: every.map(|every| every.as_secs()),

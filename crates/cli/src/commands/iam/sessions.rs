@@ -20,7 +20,7 @@ use super::json::Json;
 use super::{pages, parsed_tags};
 use crate::arguments::{KeyArgs, MfaCommand, OidcProviderCommand, RevokeArgs, StsCommand};
 use crate::commands::{block_on, connect};
-use crate::files::{policy_of, read_certificates, read_jwks, read_token};
+use crate::input::{policy_of, read_certificates, read_jwks, read_token};
 use crate::output::Output;
 use crate::stdio;
 use crate::typed;

@@ -15,7 +15,7 @@ use tonic::{Code, Response, Status};
 
 use crate::arguments::{Connection, Whole};
 use crate::commands::{warn_of_dates, warn_of_unheeded};
-use crate::files::{read_certificates, read_key_pair};
+use crate::input::{read_certificates, read_key_pair};
 
 /// Time for one answer: a passphrase takes seconds of a slow machine, and a change may wait for a new leader.
 const ANSWER_TIME: Duration = Duration::from_secs(90);

@@ -4,12 +4,12 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
+use files::read_text;
 use zeroize::Zeroizing;
 
 use super::ini::{self, Entry, Section};
 use super::{AccessKey, process};
 use crate::connection::Environment;
-use crate::files::read_text;
 
 /// The profile that applies if none is named.
 pub(super) const DEFAULT_PROFILE: &str = "default";

@@ -62,7 +62,7 @@ impl Sources {
 /// The figures that a sealed node has too.
 pub(super) fn basics(is_sealed: bool) -> Sheet {
     let (sheet, MemoryStatus { locked_bytes, unlocked_bytes, .. }) = (Sheet::new(), memory::status());
-    sheet.gauges("build_info", "Always 1; the label names the release.", "version", [(cli::VERSION, 1.0)]);
+    sheet.gauges("build_info", "Always 1; the label names the release.", "version", [(version::VERSION, 1.0)]);
     sheet.flag("sealed", "Whether the node waits to be unsealed.", is_sealed);
     sheet.gauge("key_memory_locked_bytes", "Pages that hold keys and cannot be swapped out.", locked_bytes as f64);
     let help = "Pages that hold keys and that the system refused to lock.";

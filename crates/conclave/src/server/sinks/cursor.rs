@@ -6,7 +6,7 @@ use std::io::ErrorKind;
 use std::path::PathBuf;
 
 use anyhow::Context;
-use cli::files::{self, Access};
+use files::Access;
 
 pub(super) struct CursorFile {
     path: PathBuf,

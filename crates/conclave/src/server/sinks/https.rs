@@ -6,7 +6,6 @@
 //! failures are retried indefinitely.
 
 use anyhow::{Context, anyhow, bail, ensure};
-use cli::files;
 use http::header::AUTHORIZATION;
 use http::{HeaderMap, HeaderValue, StatusCode, Uri};
 use net::{FetchError, Posted};

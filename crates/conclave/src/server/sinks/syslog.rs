@@ -16,8 +16,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context, bail, ensure};
-use cli::files;
-use cli::validity::not_at;
+use files::validity::not_at;
 use net::pki::{self, PrivateKeyPem};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;

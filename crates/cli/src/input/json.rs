@@ -1,9 +1,8 @@
 //! JSON as people write it: by hand, from a chat, or from a page of documentation.
 
+use files::confusables::{lookalike, lookalike_in};
 use serde::de::IgnoredAny;
 use serde_json::Value;
-
-use super::lookalikes::{lookalike, lookalike_in};
 
 /// Returns what makes a text no JSON, with its line; `None` if it is JSON.
 ///

@@ -2,10 +2,9 @@
 
 use std::path::Path;
 
+use files::read_text;
 use types::report::Usage;
 use zeroize::Zeroizing;
-
-use super::text::read_text;
 
 /// Reads a file that holds one token, without the whitespace around it.
 ///
@@ -34,8 +33,8 @@ fn problem(token: &str) -> Option<&'static str> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::text::tests::saved_forms;
     use super::*;
+    use crate::input::testing::saved_forms;
 
     #[test]
     fn token_is_trimmed_and_other_content_is_named() {

@@ -22,7 +22,7 @@ pub fn read_text(path: &Path) -> anyhow::Result<String> {
 }
 
 /// Reads a file of limited size without decoding it.
-pub(super) fn read_bytes(path: &Path) -> anyhow::Result<Vec<u8>> {
+pub fn read_bytes(path: &Path) -> anyhow::Result<Vec<u8>> {
     let read = || -> anyhow::Result<Vec<u8>> {
         let file = File::open(path)?;
         let bytes = usize::try_from(file.metadata()?.len()).unwrap_or(MOST_BYTES);
@@ -39,7 +39,7 @@ pub(super) fn read_bytes(path: &Path) -> anyhow::Result<Vec<u8>> {
 ///
 /// # Errors
 /// The reason why it cannot be read.
-pub(crate) fn read_text_from(source: impl Read, most: usize) -> anyhow::Result<String> {
+pub fn read_text_from(source: impl Read, most: usize) -> anyhow::Result<String> {
     Ok(decode(read_into(Vec::new(), source, most)?)?)
 }
 
@@ -54,11 +54,11 @@ fn read_into(mut bytes: Vec<u8>, source: impl Read, most: usize) -> anyhow::Resu
 }
 
 #[cfg(test)]
-pub(super) mod tests {
+mod tests {
     use super::*;
 
     /// The text as Windows and its programs save it.
-    pub(crate) fn saved_forms(text: &str) -> [Vec<u8>; 4] {
+    fn saved_forms(text: &str) -> [Vec<u8>; 4] {
         let utf16 = |bytes: fn(u16) -> [u8; 2]| -> Vec<u8> {
             ['\u{feff}'].into_iter().chain(text.chars()).collect::<String>().encode_utf16().flat_map(bytes).collect()
         };

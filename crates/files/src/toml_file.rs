@@ -6,7 +6,7 @@
 use anyhow::anyhow;
 use serde::de::DeserializeOwned;
 
-use super::lookalikes::lookalike_in;
+use crate::confusables::lookalike_in;
 
 /// Parses a TOML document.
 ///

@@ -5,14 +5,14 @@ use std::io;
 use std::path::Path;
 
 use anyhow::Context;
+use files::confusables::lookalike;
+use files::read_text_from;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::value::RawValue;
 use types::limits;
 
 use super::json::json_fault;
-use super::lookalikes::lookalike;
-use super::text::read_text_from;
 use crate::output::warn;
 use crate::typed;
 
@@ -150,8 +150,8 @@ fn unwrapped(text: &str) -> Option<String> {
 mod tests {
     use serde_json::json;
 
-    use super::super::text::tests::saved_forms;
     use super::*;
+    use crate::input::testing::saved_forms;
 
     const POLICY: &str = "{\"Statement\": {\n  \"Effect\": \"Deny\", \"Action\": \"*\", \"Resource\": \"*\"}}\r\n";
 

@@ -1,13 +1,4 @@
-//! Small files that must be whole and, mostly, private; and the files that people give to commands.
-
-mod json;
-mod jwks;
-mod lookalikes;
-mod pem;
-mod policy;
-mod text;
-mod token;
-mod toml_file;
+//! Durable creation, atomic replacement and removal of small files, and their permissions.
 
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io::{self, Write};
@@ -15,15 +6,6 @@ use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
-
-pub(crate) use jwks::read_jwks;
-pub use pem::read_certificates;
-pub(crate) use pem::{read_key_pair, read_private_key};
-pub(crate) use policy::{policy_of, read_policy};
-pub use text::read_text;
-pub(crate) use text::read_text_from;
-pub(crate) use token::read_token;
-pub use toml_file::parse_toml;
 
 /// The access to a file by other users of the machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,7 +35,7 @@ pub fn private_dir(path: &Path) -> anyhow::Result<()> {
 }
 
 /// Writes a new file. An existing file is an error and is never overwritten.
-pub(crate) fn create(path: &Path, access: Access, bytes: &[u8]) -> anyhow::Result<()> {
+pub fn create(path: &Path, access: Access, bytes: &[u8]) -> anyhow::Result<()> {
     let write = || -> io::Result<()> {
         let mut file = OpenOptions::new().write(true).create_new(true).mode(access.mode()).open(path)?;
         file.write_all(bytes)?;

@@ -3,10 +3,10 @@
 use std::path::Path;
 
 use anyhow::Context;
+use files::read_text;
 use serde_json::Value;
 
 use super::json::json_fault;
-use super::text::read_text;
 use crate::output::warn;
 
 /// Reads a JWKS. A list of keys, or a single key, becomes one.
@@ -59,8 +59,8 @@ fn key_fault(number: usize, key: &Value) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::text::tests::saved_forms;
     use super::*;
+    use crate::input::testing::saved_forms;
 
     const KEY: &str = r#"{"kty": "RSA", "kid": "1", "n": "AQAB-_", "e": "AQAB"}"#;
 

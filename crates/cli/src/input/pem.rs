@@ -3,27 +3,17 @@
 use std::path::Path;
 
 use anyhow::Context;
+use files::read_bytes;
 use net::pki::PrivateKeyPem;
 use types::pem;
 use types::report::{Usage, with_causes};
 use zeroize::Zeroizing;
 
-use super::text::read_bytes;
 use crate::output::warn;
 
-/// Reads a CA bundle or a certificate chain, and returns it in canonical PEM. Warns if a part of the file is ignored.
-///
-/// # Errors
-/// Names the file and the cause.
-pub fn read_certificates(path: &Path) -> anyhow::Result<String> {
-    let bytes = Zeroizing::new(read_bytes(path)?);
-    let unusable = |cause: String| Usage(format!("cannot read certificates from {}: {cause}", path.display()));
-    let certificates = pem::certificates(&bytes).map_err(|error| unusable(error.to_string()))?.concat();
-    net::tls::check_certificates(&certificates).map_err(|error| unusable(with_causes(&error)))?;
-    if let Some(cause) = pem::skipped_certificates(&bytes) {
-        warn(&format!("a part of {} is ignored: {cause}", path.display()));
-    }
-    Ok(certificates)
+/// Reads certificates with [`files::read_certificates`], and prints its warning.
+pub(crate) fn read_certificates(path: &Path) -> anyhow::Result<String> {
+    files::read_certificates(path, warn)
 }
 
 /// Reads an unencrypted private key, and returns it in canonical PEM.
@@ -54,8 +44,8 @@ mod tests {
 
     use net::pki::CertificateAuthority;
 
-    use super::super::text::tests::saved_forms;
     use super::*;
+    use crate::input::testing::saved_forms;
 
     #[test]
     fn key_pair_is_read_in_any_encoding_and_errors_name_the_files() {

@@ -1,12 +1,12 @@
 //! Characters that text editors and chats put in the place of others, and that people do not see.
 
 /// The first such character of a line.
-pub(super) fn lookalike_in(line: &str) -> Option<String> {
+pub fn lookalike_in(line: &str) -> Option<String> {
     line.chars().find_map(lookalike)
 }
 
 /// Names a character that stands for another one, or for none.
-pub(super) fn lookalike(c: char) -> Option<String> {
+pub fn lookalike(c: char) -> Option<String> {
     match c {
         '`' => Some("a backtick, as around code in Markdown: keep only what stands between".to_owned()),
         '“' | '”' | '„' | '‟' | '‘' | '’' | '‚' | '«' | '»' | '″' => {

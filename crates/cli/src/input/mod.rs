@@ -1,0 +1,14 @@
+//! Reads and validates the files that users pass to commands: policies, certificates, tokens and JWKS documents.
+
+mod json;
+mod jwks;
+mod pem;
+mod policy;
+#[cfg(test)]
+mod testing;
+mod token;
+
+pub(crate) use self::jwks::read_jwks;
+pub(crate) use self::pem::{read_certificates, read_key_pair, read_private_key};
+pub(crate) use self::policy::{policy_of, read_policy};
+pub(crate) use self::token::read_token;

@@ -1,0 +1,20 @@
+//! Local file access that the server and the command line share.
+//!
+//! It writes small files atomically, decodes text, TOML and certificate files, and explains permission errors. Errors
+//! name the file and never quote its contents, which may be key material. The Raft log and the state have their own
+//! I/O, in the `storage` crate.
+
+mod atomic;
+mod certificates;
+pub mod confusables;
+pub mod ownership;
+mod text;
+mod toml_file;
+pub mod validity;
+
+pub use crate::atomic::{
+    Access, create, is_out_of_space, must_be_private, private_dir, remove, remove_leftovers, replace,
+};
+pub use crate::certificates::read_certificates;
+pub use crate::text::{read_bytes, read_text, read_text_from};
+pub use crate::toml_file::parse_toml;
