@@ -1,33 +1,55 @@
-//! The binary: it puts the crates together into a node, reads the node's configuration, and runs dev clusters.
+//! The `conclave` binary: it connects the command line (`cli`) to the node (`server`).
 //!
-//! Nothing is decided here that another crate could decide. The crate `cli` reads the command line and has all commands
-//! that need no server in their process.
-//!
-//! # Decisions
-//! * A release does not optimize this crate: it is compiled last, and alone. The crate starts and stops the parts of a
-//!   node, gives each request to a front, and passes finished audit records on to sinks. It also compiles the generic
-//!   and asynchronous code of rare operations (`service::Catalog`) and of tasks that mostly wait. Other work for each
-//!   request belongs in another crate.
-//! * Link-time optimisation is off. It was worth 3 %, and makes builds much longer.
+//! `conclave dev` and `conclave restore` live here because they need both crates.
 
-mod config;
 mod dev;
-mod harden;
 mod restore;
-mod server;
 
 use std::process::ExitCode;
 
-use cli::Binary;
+use cli::output::Output;
+use cli::{Binary, ServerArgs};
+use server::{CheckReport, Options, Outcome};
 
 fn main() -> ExitCode {
     // Every command may hold a key: of the operator's directory, a share, a value.
-    harden::process();
+    server::hardening::process(env!("CARGO_PKG_NAME"));
     cli::run(&Binary {
-        server: server::run,
+        server: run_server,
         dev: dev::run,
         restore: restore::run,
         barrier: server::barrier,
         rotator_helper: rotators::helper_main,
+    })
+}
+
+fn run_server(args: &ServerArgs, output: Output) -> anyhow::Result<()> {
+    let options =
+        Options { config: args.config.clone(), check: args.check, rejoin: args.rejoin, levels: args.levels() };
+    match server::run(&options)? {
+        Outcome::Stopped => Ok(()),
+        Outcome::Checked(report) => print_check_report(report, output),
+    }
+}
+
+fn print_check_report(report: CheckReport, output: Output) -> anyhow::Result<()> {
+    let CheckReport { node, warnings, level, levels } = report;
+    let json = serde_json::json!({
+        "node": node.0,
+        "good": true,
+        "warnings": warnings,
+        "data_level": level.map(|level| level.0),
+        "newest_level": levels.newest.0,
+    });
+    output.print(&json, |out| {
+        warnings.iter().try_for_each(|warning| writeln!(out, "warning: {warning}"))?;
+        if let Some(level) = level.filter(|level| *level != levels.newest) {
+            writeln!(
+                out,
+                "the data has level {level}, and this program knows {levels}: the cluster keeps its level \
+                 until all nodes know the next one"
+            )?;
+        }
+        writeln!(out, "good: node {node} can start with this configuration")
     })
 }

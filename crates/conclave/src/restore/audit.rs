@@ -14,12 +14,12 @@ use backups::Place;
 use cli::RestoreArgs;
 use key_service::Barrier;
 use serde_json::json;
+use server::{FOLDER, anchors};
 use state::State;
 use tokio::runtime::Handle;
 use types::{NodeId, Timestamp};
 
 use super::opened::States;
-use crate::server::trail::{FOLDER, anchors};
 
 /// The default retention period, which applies to a restored node until its settings are copied.
 const DEFAULT_DAYS: u32 = 90;

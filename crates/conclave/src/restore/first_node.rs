@@ -16,13 +16,13 @@ use key_service::pkcs11::Token;
 use key_service::{Barrier, Keyring, SealedKind};
 use net::pki::{CertificateAuthority, Issued};
 use rustix::fs::{Access, access};
+use server::SystemClock;
 use state::{Authority, AuthorityRole, Found, Level, Lineage, State};
 use types::{ClusterId, NodeId};
 
 use super::audit::AuditRestore;
 use super::clients::{Clients, has_rotated_server_ca};
 use super::opened::States;
-use crate::server::SystemClock;
 
 /// Time for which the certificates of a node are valid. It renews them by itself.
 const CERTIFICATE_LIFETIME: Duration = Duration::from_hours(90 * 24);

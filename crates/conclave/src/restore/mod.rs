@@ -31,6 +31,7 @@ use cli::output::{Output, warn};
 use cli::progress::Progress;
 use consensus::Clock;
 use serde_json::json;
+use server::SystemClock;
 use state::State;
 
 use self::audit::AuditRestore;
@@ -40,7 +41,6 @@ use self::opened::States;
 use self::revoked::Revoked;
 use self::sources::Sources;
 use self::summary::Summary;
-use crate::server::SystemClock;
 
 /// The configuration of the service that the package installs.
 const SYSTEM_CONFIG: &str = "/etc/conclave/conclave.toml";

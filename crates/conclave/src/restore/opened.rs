@@ -10,6 +10,7 @@ use cli::{RestoreArgs, Typed};
 use consensus::Remains;
 use key_service::pkcs11::Token;
 use key_service::{Barrier, Keyring, Unsealed};
+use server::AtHand;
 use service::Given;
 use state::{Lineage, State};
 use storage::Head;
@@ -19,7 +20,6 @@ use types::report::Usage;
 
 use super::audit::AuditRestore;
 use super::sources::{Position, SKIP_ADVICE, Source, Sources};
-use crate::server::AtHand;
 
 const UNKNOWN_ANCESTRY: &str = "the cluster was restored more than once since the chosen backup, and this one does \
                                 not record whether it descends from it";

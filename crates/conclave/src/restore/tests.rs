@@ -9,6 +9,7 @@ use clap::Parser;
 use cli::operator::{Credentials, InitOptions, InitProvider, OperatorDir};
 use consensus::{HalfMade, check_data_dir};
 use key_service::{Barrier, Keyfile, SealedKind};
+use server::Config;
 use state::{Envelope, Found, Level, Levels, Lineage, State};
 use storage::Head;
 use storage::backup::BackupWriter;
@@ -18,7 +19,6 @@ use tempfile::TempDir;
 use types::{ClusterId, NodeId, Region, Timestamp};
 
 use super::*;
-use crate::config::Config;
 
 const AT: Timestamp = Timestamp::from_millis(1_798_070_400_000);
 /// Version 1, with node 1 as the only voter and member.

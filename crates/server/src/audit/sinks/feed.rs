@@ -1,0 +1,271 @@
+//! A sink's position in the audit trail, and the counters that its metrics show.
+
+use std::collections::VecDeque;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use anyhow::Context;
+use audit::NodeTrail;
+
+use super::cursor::CursorFile;
+use super::event::Event;
+
+/// Maximum number of records in a batch.
+const BATCH_RECORDS: usize = 500;
+/// Minimum interval between two writes of the cursor file.
+const SAVE_INTERVAL: Duration = Duration::from_secs(1);
+/// A new hash chain advances the sequence number by at least this much, so a larger jump is not a count of records.
+const CHAIN_DISTANCE: u64 = 1 << 20;
+
+/// The counters of one sink.
+#[derive(Debug, Default)]
+pub(crate) struct Progress {
+    pub(crate) sink: &'static str,
+    /// Sequence number of the last record that counts as delivered.
+    delivered: AtomicU64,
+    skipped: AtomicU64,
+    shortened: AtomicU64,
+}
+
+impl Progress {
+    /// Counts the records in the trail that the sink has not delivered.
+    pub(crate) fn lag(&self, trail: &NodeTrail) -> u64 {
+        trail.own_count_after(self.delivered.load(Ordering::Relaxed))
+    }
+
+    /// Counts the records that the sink has given up on since the process started.
+    pub(crate) fn skipped(&self) -> u64 {
+        self.skipped.load(Ordering::Relaxed)
+    }
+
+    /// Counts the records that were sent without some of their fields since the process started.
+    pub(crate) fn shortened(&self) -> u64 {
+        self.shortened.load(Ordering::Relaxed)
+    }
+}
+
+/// The records that a sink has yet to deliver, oldest first.
+pub(super) struct Feed {
+    trail: Arc<NodeTrail>,
+    progress: Arc<Progress>,
+    /// Sequence number of the last confirmed record.
+    cursor: u64,
+    file: CursorFile,
+    saved_at: Instant,
+    /// Records that were read and not consumed: at most one batch and one block of the trail.
+    queue: VecDeque<Event>,
+    /// Sequence number of the last record that was read.
+    read: u64,
+    /// True if the last read found no new record.
+    has_reached_end: bool,
+    /// The newest records that were checked for gaps and reported as shortened. A rewind must not count them twice.
+    checked: u64,
+    last_shortened: u64,
+}
+
+impl Feed {
+    pub(super) fn open(sink: &'static str, trail: Arc<NodeTrail>, cursor_file: PathBuf) -> Self {
+        let file = CursorFile::open(cursor_file);
+        let cursor = file.saved();
+        Self {
+            trail,
+            progress: Arc::new(Progress { sink, delivered: cursor.into(), ..Progress::default() }),
+            cursor,
+            file,
+            saved_at: Instant::now(),
+            queue: VecDeque::new(),
+            read: cursor,
+            has_reached_end: false,
+            checked: cursor,
+            last_shortened: 0,
+        }
+    }
+
+    /// Resets a cursor that is ahead of the trail. It would hide all new records and report no lag.
+    pub(super) async fn check_cursor(&mut self) {
+        // If the trail is unavailable, reading it reports the error.
+        let is_open = self.trail.flush().durable().await.is_ok();
+        if is_open && self.trail.head().is_some_and(|head| head.sequence < self.cursor) {
+            let sink = self.progress.sink;
+            tracing::warn!(sink, "the cursor of an audit sink is ahead of the trail; all records will be sent again");
+            (self.cursor, self.checked) = (0, 0);
+            self.rewind();
+        }
+    }
+
+    pub(super) const fn progress(&self) -> &Arc<Progress> {
+        &self.progress
+    }
+
+    pub(super) const fn cursor(&self) -> u64 {
+        self.cursor
+    }
+
+    /// Returns the next batch without consuming it. As lines, it has at most `max_bytes`, unless it is one record.
+    pub(super) fn peek(&mut self, max_bytes: usize) -> anyhow::Result<Vec<Event>> {
+        let (mut batch, mut bytes) = (Vec::new(), 0);
+        while batch.len() < BATCH_RECORDS {
+            if batch.len() == self.queue.len() {
+                match self.read_more() {
+                    // The next call runs into the error again, after the records before it were sent.
+                    Err(_) if !batch.is_empty() => break,
+                    read => read?,
+                }
+            }
+            let Some(event) = self.queue.get(batch.len()) else { break };
+            bytes += event.json.len() + 1;
+            if bytes > max_bytes && !batch.is_empty() {
+                break;
+            }
+            batch.push(event.clone());
+        }
+        Ok(batch)
+    }
+
+    /// Returns true if the last [`Self::peek`] left records behind. Otherwise a pause lets the next batch fill up.
+    pub(super) fn has_backlog(&self) -> bool {
+        !self.queue.is_empty() || !self.has_reached_end
+    }
+
+    /// Returns the first record after a sequence number, regardless of the feed's position.
+    pub(super) fn first_after(&self, sequence: u64) -> anyhow::Result<Option<Event>> {
+        Ok(self.trail.own_after(sequence).context("cannot read the audit trail")?.first().map(Event::of))
+    }
+
+    /// Returns the newest record of the trail.
+    pub(super) fn newest(&self) -> anyhow::Result<Option<Event>> {
+        self.trail.head().map_or(Ok(None), |head| self.first_after(head.sequence.saturating_sub(1)))
+    }
+
+    /// Moves past the records up to `sequence`. A rewind brings them back until they are confirmed.
+    pub(super) fn consume(&mut self, sequence: u64) {
+        let consumed = self.queue.partition_point(|event| event.sequence <= sequence);
+        self.queue.drain(..consumed);
+    }
+
+    /// Removes the records up to `sequence` from the lag without moving the cursor. A rewind adds them again.
+    pub(super) fn assume_delivered(&self, sequence: u64) {
+        self.progress.delivered.store(sequence, Ordering::Relaxed);
+    }
+
+    /// Moves the cursor: the records up to `sequence` will not be sent again.
+    pub(super) fn confirm(&mut self, sequence: u64) {
+        self.consume(sequence);
+        self.cursor = sequence;
+        self.assume_delivered(sequence);
+    }
+
+    /// Gives up on the next record, which the receiver rejects permanently.
+    pub(super) fn skip(&mut self, event: &Event, reason: &str) {
+        let (sink, event_id) = (self.progress.sink, event.id.as_str());
+        tracing::error!(sink, event_id, reason, "audit sink skipped a rejected record; it remains in the trail");
+        self.progress.skipped.fetch_add(1, Ordering::Relaxed);
+        self.confirm(event.sequence);
+    }
+
+    /// Reports a record that is sent without some of its fields.
+    pub(super) fn report_shortened(&mut self, event: &Event, reason: &str) {
+        if event.sequence > self.last_shortened {
+            self.last_shortened = event.sequence;
+            let (sink, event_id) = (self.progress.sink, event.id.as_str());
+            tracing::warn!(sink, event_id, reason, "audit sink shortened a record; the trail has all of it");
+            self.progress.shortened.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+
+    /// Returns to the first unconfirmed record.
+    pub(super) fn rewind(&mut self) {
+        self.queue.clear();
+        self.read = self.cursor;
+        self.assume_delivered(self.cursor);
+    }
+
+    pub(super) fn save_if_due(&mut self) {
+        if self.saved_at.elapsed() >= SAVE_INTERVAL {
+            self.save();
+        }
+    }
+
+    pub(super) fn save(&mut self) {
+        self.file.save(self.cursor);
+        self.saved_at = Instant::now();
+    }
+
+    fn read_more(&mut self) -> anyhow::Result<()> {
+        self.has_reached_end = false;
+        let records = self.trail.own_after(self.read).context("cannot read the audit trail")?;
+        self.has_reached_end = records.is_empty();
+        for located in records {
+            self.read = located.place.sequence;
+            self.report_gap_before(self.read);
+            self.queue.push_back(Event::of(&located));
+        }
+        Ok(())
+    }
+
+    /// Reports records that expired, were evicted or were damaged before the sink reached them.
+    fn report_gap_before(&mut self, sequence: u64) {
+        let missing = sequence.saturating_sub(self.checked).saturating_sub(1);
+        if missing > 0 && self.checked > 0 {
+            let (sink, after, before) = (self.progress.sink, self.checked, sequence);
+            tracing::error!(sink, after, before, "audit sink skipped records that are no longer in the trail");
+            self.progress.skipped.fetch_add(if missing < CHAIN_DISTANCE { missing } else { 1 }, Ordering::Relaxed);
+        }
+        self.checked = self.checked.max(sequence);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::audit::sinks::event::lines;
+    use crate::audit::sinks::testing::{TestTrail, request_ids};
+
+    #[tokio::test]
+    async fn batches_respect_the_byte_limit_and_a_rewind_returns_to_the_cursor() {
+        let trail = TestTrail::new();
+        let ids = trail.add_many("a", 6).await;
+        let mut feed = trail.feed();
+        let all = feed.peek(usize::MAX).unwrap();
+        assert_eq!(feed.peek(1).unwrap().len(), 1);
+        assert_eq!(feed.peek(lines(&all[..3]).len() - 1).unwrap().len(), 2);
+
+        feed.confirm(all[1].sequence);
+        feed.consume(all[5].sequence);
+        feed.assume_delivered(all[5].sequence);
+        feed.save();
+        assert_eq!((feed.peek(usize::MAX).unwrap().len(), feed.progress().lag(&trail.trail)), (0, 0));
+        feed.rewind();
+        for mut feed in [feed, trail.feed()] {
+            assert_eq!(request_ids(&lines(&feed.peek(usize::MAX).unwrap())), ids[2..]);
+            assert_eq!((feed.progress().lag(&trail.trail), feed.progress().skipped()), (4, 0));
+        }
+    }
+
+    #[tokio::test]
+    async fn an_invalid_cursor_hides_no_record() {
+        let trail = TestTrail::new();
+        trail.add_many("a", 3).await;
+        for cursor in ["", "garbage", "9000000000000000000"] {
+            std::fs::write(trail.cursor_file(), cursor).unwrap();
+            let mut feed = trail.feed();
+            feed.check_cursor().await;
+            assert_eq!((feed.peek(usize::MAX).unwrap().len(), feed.progress().lag(&trail.trail)), (3, 3), "{cursor}");
+        }
+    }
+
+    #[tokio::test]
+    async fn records_that_left_the_trail_undelivered_are_counted_once() {
+        let trail = TestTrail::new();
+        trail.add_many("a", 1).await;
+        let oldest = trail.trail.head().unwrap().sequence;
+        std::fs::write(trail.cursor_file(), (oldest - 6).to_string()).unwrap();
+        let mut feed = trail.feed();
+        for _ in 0..2 {
+            feed.peek(usize::MAX).unwrap();
+            feed.rewind();
+        }
+        assert_eq!(feed.progress().skipped(), 5);
+    }
+}

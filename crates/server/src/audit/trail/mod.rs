@@ -1,0 +1,221 @@
+//! The audit trail of the node: where it is, and the copies that the members give each other.
+
+mod rejoin;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use audit::{Anchor, Head, NodeTrail, Parcel, Trail, TrailOptions};
+use bytes::Bytes;
+use consensus::{Clock, Proposal, Replica, TrailNote, TrailParcel, TrailSource};
+use futures_util::future::BoxFuture;
+use key_service::Barrier;
+use state::{AnchorTrail, Command, Level, State, TrailAnchor, TrailAnchors};
+use types::{NodeId, Principal, ProposalId, TrailChain, limits};
+
+use crate::clock::SystemClock;
+use crate::config::{Config, Durable};
+
+/// Folder of the trail in the data directory.
+pub const FOLDER: &str = "audit";
+/// Pause between two looks for records that a peer has. A search on any node finds what is as old.
+const COPY_EVERY: Duration = Duration::from_millis(400);
+/// Pause between two reports to the cluster.
+const ANCHOR_EVERY: Duration = Duration::from_secs(1);
+/// Consecutive failures to anchor or to copy after which a warning is logged. A few are normal during an election.
+const WARN_AFTER_FAILURES: u64 = 60;
+/// Answers that are taken from one peer before the next one has its turn.
+const ANSWERS_AT_ONCE: usize = 64;
+
+/// Time for some heartbeats, before a node stops.
+const RELEASE_TIME: Duration = Duration::from_millis(500);
+/// Level from which on the trail has the beginnings of requests.
+const BEGINNINGS: Level = Level(2);
+
+/// Opens the trail. A node without space for it starts all the same, and says why it serves nothing.
+pub(crate) async fn open(config: &Config, barrier: Arc<Barrier>) -> anyhow::Result<Arc<NodeTrail>> {
+    let options = TrailOptions {
+        region: config.cluster.regions.first().map(ToString::to_string).unwrap_or_default(),
+        now: || SystemClock.now(),
+        ..config.audit.options(&config.storage)
+    };
+    let (dir, node) = (config.node.data_dir.join(FOLDER), config.node.id);
+    let opened = tokio::task::spawn_blocking(move || NodeTrail::open(dir, node, barrier, options)).await??;
+    Ok(Arc::new(opened))
+}
+
+/// Has requests written down when they begin, while the cluster has a level at which every program can read that.
+pub(crate) fn write_beginnings(replica: &Replica, trail: &NodeTrail) {
+    // The changes keep nothing of the replica running.
+    let changes = replica.access_changes();
+    trail.write_beginnings(move || changes.current().state.level() >= BEGINNINGS);
+}
+
+/// Settles the notes of a node that stops, while it still hears its peers: heartbeats release its own notes and those
+/// that it holds, and it writes down the rest.
+pub(crate) async fn settle_notes(trail: Arc<NodeTrail>, durable: Durable) {
+    if trail.refuse_notes() || durable == Durable::TwoMachines {
+        // The last flush of the node reports a failure.
+        let _flushed = trail.flush().durable().await;
+        tokio::time::sleep(RELEASE_TIME).await;
+    }
+    // A panic there has been reported.
+    let _written = tokio::task::spawn_blocking(move || trail.write_notes()).await;
+}
+
+/// The trail as its peers read it.
+pub(crate) struct OfPeers {
+    pub(crate) trail: Arc<NodeTrail>,
+    pub(crate) durable: Durable,
+}
+
+/// The anchors that a state has.
+pub fn anchors(state: &State) -> Vec<Anchor> {
+    let of_node = |trail: &Arc<TrailAnchors>| {
+        let node = trail.node;
+        let anchor = move |TrailAnchor { sequence, hash, at }| Anchor { node, head: Head { sequence, hash }, time: at };
+        trail.anchors.clone().into_iter().map(anchor)
+    };
+    state.trail_anchors().flat_map(of_node).collect()
+}
+
+impl TrailSource for OfPeers {
+    fn is_ready(&self) -> bool {
+        self.trail.ready().is_ok()
+    }
+
+    fn hasten(&self) {
+        if self.durable == Durable::Disk {
+            self.trail.hasten();
+        }
+    }
+
+    fn note(&self) -> Option<TrailNote> {
+        let (sealed, receipt) = (self.durable == Durable::TwoMachines).then(|| self.trail.note())??;
+        Some(TrailNote { sealed, confirm: Box::new(|| receipt.confirm()) })
+    }
+
+    fn empty_note(&self) -> Bytes {
+        if self.durable == Durable::TwoMachines { self.trail.empty_note() } else { Bytes::new() }
+    }
+
+    fn witness(&self, node: NodeId, note: &[u8]) -> bool {
+        self.trail.witness(node, note)
+    }
+
+    fn forget_above(&self, level: Level) -> BoxFuture<'_, io::Result<()>> {
+        Box::pin(async move { if level < BEGINNINGS { self.trail.forget_beginnings().await } else { Ok(()) } })
+    }
+
+    fn parcels_after(&self, known: &BTreeMap<NodeId, u64>, packed: bool) -> io::Result<Vec<TrailParcel>> {
+        let parcels = self.trail.parcels_after(known, packed).map_err(io::Error::other)?;
+        let parcel = |Parcel { node, first, sealed }| TrailParcel { node, first, sealed };
+        Ok(parcels.into_iter().map(parcel).collect())
+    }
+
+    fn verify(&self, state: State) -> io::Result<Vec<TrailChain>> {
+        let anchors = anchors(&state);
+        // A long trail takes hours, and would keep every secret of this state in memory.
+        drop(state);
+        self.trail.verify(&anchors).map_err(io::Error::other)
+    }
+}
+
+/// Reports the end of this node's chain to the cluster every second, if there is news.
+pub(crate) async fn keep_anchors(replica: Replica, trail: Arc<NodeTrail>) {
+    let (mut anchored, mut failures) = (None, 0);
+    loop {
+        tokio::time::sleep(ANCHOR_EVERY).await;
+        let published = replica.local_state();
+        let Some(head) = trail.head().filter(|head| anchored != Some(*head) && published.state.cluster().is_some())
+        else {
+            continue;
+        };
+        let decided_at = published.applied_index;
+        let command =
+            Command::AnchorTrail(AnchorTrail { node: replica.id(), sequence: head.sequence, hash: head.hash });
+        let id = ProposalId::new(decided_at, key_service::random());
+        let proposal = Proposal { id, principal: Principal::System, decided_at, command };
+        match replica.propose(proposal, Instant::now() + limits::REQUEST_DEADLINE).await {
+            Ok(_) => (anchored, failures) = (Some(head), 0),
+            Err(error) => {
+                failures += 1;
+                if failures == WARN_AFTER_FAILURES {
+                    tracing::warn!(%error, "new audit records cannot be anchored, so changes to them would go unnoticed");
+                }
+            }
+        }
+    }
+}
+
+/// Copies the records of the other members, for as long as the node runs.
+pub(crate) async fn keep_copies(replica: Replica, trail: Arc<NodeTrail>) {
+    // Nodes whose trails were changed after they had been copied. What is here of them is the proof.
+    let mut changed = BTreeSet::new();
+    // Members that gave their own records the last time. A third node would have to unpack them and pack them again.
+    let mut answering = BTreeSet::new();
+    let (mut has_merged, mut failures) = (false, BTreeMap::new());
+    loop {
+        tokio::time::sleep(COPY_EVERY).await;
+        let members: BTreeSet<NodeId> = replica.members().into_keys().collect();
+        trail.begin_copy_round(members.clone());
+        answering.retain(|peer| members.contains(peer));
+        let (mut reached, mut is_behind) = (members.len() == 1, false);
+        for peer in members.iter().copied().filter(|peer| *peer != replica.id()) {
+            answering.remove(&peer);
+            match copy_from(&replica, &trail, peer, &answering, &mut changed).await {
+                Ok(has_more) => {
+                    answering.insert(peer);
+                    failures.remove(&peer);
+                    (reached, is_behind) = (true, is_behind || has_more);
+                }
+                Err(error) => {
+                    let count = failures.entry(peer).or_insert(0);
+                    *count += 1;
+                    if *count == WARN_AFTER_FAILURES {
+                        tracing::warn!(%peer, error = format!("{error:#}"), "the audit records of a peer cannot be copied");
+                    }
+                }
+            }
+        }
+        // A chain only grows at its end, so the cluster's older records must come first.
+        if !has_merged && reached && !is_behind && members.contains(&replica.id()) {
+            Box::pin(rejoin::merge_all(&trail, &members)).await;
+            has_merged = true;
+        }
+    }
+}
+
+/// Copies some of a peer's records. Returns true if it has more.
+async fn copy_from(
+    replica: &Replica,
+    trail: &Arc<NodeTrail>,
+    peer: NodeId,
+    left_out: &BTreeSet<NodeId>,
+    changed: &mut BTreeSet<NodeId>,
+) -> anyhow::Result<bool> {
+    for _ in 0..ANSWERS_AT_ONCE {
+        let mut known = trail.ends();
+        known.extend(changed.iter().chain(left_out).chain([&replica.id()]).map(|node| (*node, u64::MAX)));
+        let parcels = replica.peer_trail(peer, &known, trail.keeps_packed()).await?;
+        if parcels.is_empty() {
+            return Ok(false);
+        }
+        let parcel = |TrailParcel { node, first, sealed }| Parcel { node, first, sealed };
+        let parcels: Vec<Parcel> = parcels.into_iter().map(parcel).collect();
+        let (taking, has_more) = (trail.clone(), Parcel::fill_an_answer(&parcels));
+        match tokio::task::spawn_blocking(move || taking.take(&parcels)).await? {
+            Ok(ticket) if has_more => ticket.durable().await?,
+            // A busy peer always has a few new records. They wait for the next turn, and come in one parcel then.
+            Ok(ticket) => return Ok(ticket.durable().await.map(|()| false)?),
+            Err(unread) if !unread.is_proved() => return Err(unread.into()),
+            Err(contradiction) => {
+                tracing::error!(%peer, "{contradiction}: its audit trail was changed, and is copied no more");
+                changed.insert(contradiction.node);
+            }
+        }
+    }
+    Ok(true)
+}

@@ -1,0 +1,775 @@
+//! The configuration of a node: TOML, read once, into values that cannot be wrong afterwards.
+
+mod console;
+mod environment;
+mod monitoring;
+
+use std::collections::BTreeMap;
+use std::io::{self, Write};
+use std::net::SocketAddr;
+use std::num::NonZeroU32;
+use std::ops::RangeInclusive;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use audit::TrailOptions;
+use consensus::{DataDirError, is_half_made};
+use key_service::TermBounds;
+use key_service::pkcs11::Token;
+use rotators::Helper as RotatorHelper;
+use serde::{Deserialize, Deserializer, de};
+use service::{Destinations, Rate, RelaxedReads, RotationSettings, ServiceLimits};
+use storage::log::LogOptions;
+use toml::Table;
+use types::report::Usage;
+use types::rotation::ROTATOR_HELPER;
+use types::{ClusterId, NodeId, Region, Timestamp};
+
+use self::environment::{replace, texts};
+
+/// Longest time after which a silent leader is doubted.
+const MAX_ELECTION: Duration = Duration::from_secs(300);
+/// Sizes that a log segment may have: every entry has to fit into one.
+const SEGMENT_BYTES: RangeInclusive<u64> = 1 << 20..=1 << 30;
+const SEGMENT_UNIT_BYTES: u64 = 1 << 10;
+
+/// Further tries of a step of a rotation, the longest pause before one, and rotations at once and in a second.
+const ROTATION_RETRIES: usize = 10;
+const MOST_RETRY_S: u64 = 24 * 60 * 60;
+const ROTATIONS_AT_ONCE: RangeInclusive<usize> = 1..=1_024;
+const ROTATIONS_PER_SECOND: RangeInclusive<u32> = 1..=100;
+
+/// Bytes of a segment of the audit trail's log, and of the log beyond which older records are compressed.
+const AUDIT_SEGMENT_BYTES: u64 = 8 << 20;
+const AUDIT_LOG_BYTES: u64 = 64 << 20;
+/// Days for which records of the audit trail may be kept.
+const AUDIT_DAYS: RangeInclusive<u32> = 1..=3_650;
+/// Allowed limits on a syslog message. RFC 5425 requires every server to accept the lowest.
+const SYSLOG_MESSAGE_BYTES: RangeInclusive<usize> = 2_048..=16 << 20;
+
+/// Times for which a certificate that the node renews may be valid, and the shortest one that is of use outside tests.
+const CERTIFICATE_LIFETIME_S: RangeInclusive<u64> = 10..=825 * 24 * 60 * 60;
+const SHORT_LIFETIME: Duration = Duration::from_hours(24);
+
+/// Days that may bound a barrier term.
+const TERM_DAYS: RangeInclusive<u32> = 1..=3_650;
+const TERM_RECORDS: RangeInclusive<u64> = 1 << 28..=1 << 48;
+/// The file of a data directory where a refused PIN is remembered.
+const REFUSED_PIN_NOTE: &str = "refused-pin";
+/// The variable in which systemd names the directory of the unit's credentials.
+const CREDENTIALS_VARIABLE: &str = "CREDENTIALS_DIRECTORY";
+
+/// The configuration of one node.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Config {
+    pub node: Node,
+    pub cluster: Cluster,
+    pub(crate) client: Client,
+    pub(crate) peer: Peer,
+    pub(crate) keys: Keys,
+    #[serde(default)]
+    pub(crate) tls: Tls,
+    #[serde(default)]
+    pub(crate) raft: Raft,
+    #[serde(default)]
+    pub(crate) storage: Storage,
+    #[serde(default)]
+    pub(crate) audit: Audit,
+    #[serde(default)]
+    pub(crate) limits: Limits,
+    #[serde(default)]
+    pub(crate) reads: Reads,
+    #[serde(default)]
+    pub(crate) rotation: Rotation,
+    #[serde(default)]
+    pub(crate) oidc: Oidc,
+    #[serde(default)]
+    pub(crate) metrics: Metrics,
+    pub(crate) console: Option<console::Console>,
+    #[serde(default)]
+    pub(crate) notify: monitoring::Notify,
+    #[serde(default)]
+    pub(crate) usage: monitoring::Usage,
+    #[serde(default)]
+    pub(crate) log: Log,
+}
+
+/// This node.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Node {
+    /// Given once in the life of a cluster.
+    #[serde(deserialize_with = "node_id")]
+    pub id: NodeId,
+    /// Log, state and keyring; private to the server's user.
+    pub data_dir: PathBuf,
+    /// Threads that serve requests; 1 is best where several nodes share few cores.
+    #[serde(default = "one_per_core")]
+    pub(crate) worker_threads: usize,
+}
+
+/// The cluster that the node belongs to.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Cluster {
+    #[serde(deserialize_with = "cluster_id")]
+    pub id: ClusterId,
+    /// The regions that the cluster serves; the first one is the default.
+    #[serde(deserialize_with = "regions")]
+    pub(crate) regions: Vec<Region>,
+    /// The file that `operator init` wrote for the first node. The node that finds it starts the cluster and removes
+    /// it.
+    #[serde(default)]
+    pub(crate) bootstrap_file: Option<PathBuf>,
+}
+
+/// The port for clients.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Client {
+    pub(crate) listen: SocketAddr,
+    /// `host:port` by which clients reach it.
+    pub(crate) advertise: String,
+    pub(crate) certificate: PathBuf,
+    pub(crate) key: PathBuf,
+    /// The authority of client certificates.
+    pub(crate) client_ca: PathBuf,
+}
+
+/// The port for the other nodes.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Peer {
+    pub(crate) listen: SocketAddr,
+    /// `host:port` by which the other nodes reach this node.
+    pub(crate) advertise: String,
+    pub(crate) certificate: PathBuf,
+    pub(crate) key: PathBuf,
+    /// The authority of node certificates.
+    pub(crate) node_ca: PathBuf,
+    /// Addresses that replace those of the membership when this node dials a peer.
+    #[serde(default, deserialize_with = "dial")]
+    pub(crate) dial: BTreeMap<NodeId, String>,
+}
+
+/// The providers that unseal the node, and its keyring.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Keys {
+    /// The sealed barrier terms.
+    pub(crate) keyring: PathBuf,
+    /// The file that opens the root key, where there is one.
+    #[serde(default)]
+    pub(crate) keyfile: Option<PathBuf>,
+    /// The name of that file among the credentials that systemd gives the unit.
+    #[serde(default)]
+    pub(crate) keyfile_credential: Option<String>,
+    /// The token that opens the root key, where there is one.
+    #[serde(default)]
+    pub(crate) pkcs11: Option<Token>,
+    /// True if the node asks its peers for the barrier terms when nothing here opens the root key, and gives them its
+    /// own.
+    #[serde(default)]
+    pub(crate) peer_unseal: bool,
+    /// Days after which a barrier term is followed by a new one.
+    #[serde(default = "barrier_term_days", deserialize_with = "term_days")]
+    pub(crate) barrier_term_days: u32,
+    /// Records sealed under a barrier term after which it is followed by a new one.
+    #[serde(default = "barrier_term_records", deserialize_with = "term_records")]
+    pub(crate) barrier_term_records: u64,
+    /// True if older terms are taken out of the keyring once every member has said that it can do without them.
+    #[serde(default)]
+    pub(crate) retire_barrier_terms: bool,
+    /// Hours for which the newest term has sealed before that. Sessions that were begun before it end with the older
+    /// ones.
+    #[serde(default = "barrier_term_grace_hours")]
+    pub(crate) barrier_term_grace_hours: u16,
+    /// The directory of systemd's credentials, by the environment.
+    #[serde(skip)]
+    pub(crate) credentials_dir: Option<PathBuf>,
+}
+
+impl Keys {
+    fn check(&self) -> anyhow::Result<()> {
+        anyhow::ensure!(
+            self.keyfile.is_none() || self.keyfile_credential.is_none(),
+            "[keys]: keyfile or keyfile_credential, not both"
+        );
+        Ok(self.pkcs11.as_ref().map_or(Ok(()), Token::check)?)
+    }
+}
+
+impl Keys {
+    /// The age and the number of records at which a barrier term is due.
+    pub(crate) fn term_bounds(&self) -> TermBounds {
+        let age = Duration::from_hours(24 * u64::from(self.barrier_term_days));
+        TermBounds { age, records: self.barrier_term_records }
+    }
+
+    /// The age of the newest barrier term at which older ones may go; `None` to keep them.
+    pub(crate) fn term_grace(&self) -> Option<Duration> {
+        self.retire_barrier_terms.then(|| Duration::from_hours(u64::from(self.barrier_term_grace_hours)))
+    }
+}
+
+/// The longest session.
+fn barrier_term_grace_hours() -> u16 {
+    36
+}
+
+fn barrier_term_days() -> u32 {
+    u32::try_from(TermBounds::default().age.as_secs() / (24 * 60 * 60)).unwrap_or(u32::MAX)
+}
+
+fn barrier_term_records() -> u64 {
+    TermBounds::default().records
+}
+
+fn term_days<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u32, D::Error> {
+    let days = u32::deserialize(deserializer)?;
+    if TERM_DAYS.contains(&days) { Ok(days) } else { Err(de::Error::custom("a barrier term lasts 1 to 3650 days")) }
+}
+
+fn term_records<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
+    let records = u64::deserialize(deserializer)?;
+    // Each start of a node may count some millions that were never sealed.
+    if TERM_RECORDS.contains(&records) {
+        Ok(records)
+    } else {
+        Err(de::Error::custom("a barrier term lasts for 2^28 to 2^48 records"))
+    }
+}
+
+/// The certificates that the node renews by itself.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub(crate) struct Tls {
+    /// Seconds for which a new one is valid.
+    certificate_lifetime_s: u64,
+}
+
+impl Default for Tls {
+    fn default() -> Self {
+        Self { certificate_lifetime_s: 90 * 24 * 60 * 60 }
+    }
+}
+
+impl Tls {
+    /// Time for which a new certificate is valid.
+    pub(crate) fn certificate_lifetime(&self) -> Duration {
+        Duration::from_secs(self.certificate_lifetime_s)
+    }
+
+    /// The warning for a lifetime that a node which is off for a while does not survive.
+    pub(crate) fn doubt(&self) -> Option<String> {
+        let seconds = self.certificate_lifetime_s;
+        let is_short = self.certificate_lifetime() < SHORT_LIFETIME;
+        is_short
+            .then(|| format!("[tls] certificate_lifetime_s = {seconds} is less than a day, which is for tests only"))
+    }
+
+    fn check(&self) -> anyhow::Result<()> {
+        anyhow::ensure!(
+            CERTIFICATE_LIFETIME_S.contains(&self.certificate_lifetime_s),
+            "[tls] certificate_lifetime_s: 10 seconds to 825 days"
+        );
+        Ok(())
+    }
+}
+
+/// Raft's intervals.
+#[derive(Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Raft {
+    heartbeat_ms: Option<u64>,
+    election_min_ms: Option<u64>,
+    election_max_ms: Option<u64>,
+}
+
+impl Raft {
+    /// The intervals. Elections that are not given are in proportion to a heartbeat that is longer than the default.
+    pub(crate) fn timing(&self) -> consensus::Timing {
+        let or = |ms: Option<u64>, default: Duration| ms.map_or(default, Duration::from_millis);
+        let usual = consensus::Timing::default();
+        let heartbeat = or(self.heartbeat_ms, usual.heartbeat);
+        // A heartbeat that comes more often is no reason to doubt a leader sooner.
+        let default = consensus::Timing::of_heartbeat(heartbeat.max(usual.heartbeat));
+        // The longest time alone was chosen beside the usual shortest one, where that is longer than the heartbeat.
+        let is_beside_usual = self.election_max_ms.is_some() && heartbeat < usual.election_min;
+        let shortest = if is_beside_usual { usual.election_min } else { default.election_min };
+        consensus::Timing {
+            heartbeat,
+            election_min: or(self.election_min_ms, shortest),
+            election_max: or(self.election_max_ms, default.election_max),
+        }
+    }
+}
+
+/// The amount of log that is kept on disk, and the times of checkpoints.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub(crate) struct Storage {
+    /// Bytes of one log segment. Two are always there: the one in use and the next one.
+    log_segment_bytes: u64,
+    /// Bytes of log after which a checkpoint is taken.
+    checkpoint_log_bytes: u64,
+    /// Seconds after which a checkpoint is taken if anything changed.
+    checkpoint_age_s: u64,
+    /// Entries behind a checkpoint that are kept for nodes that were briefly away.
+    kept_log_entries: u64,
+    /// Bytes of such entries.
+    kept_log_bytes: u64,
+}
+
+impl Default for Storage {
+    fn default() -> Self {
+        let (log, retention) = (LogOptions::default(), consensus::Retention::default());
+        Self {
+            log_segment_bytes: log.segment_bytes,
+            checkpoint_log_bytes: retention.log_bytes,
+            checkpoint_age_s: retention.age.as_secs(),
+            kept_log_entries: retention.kept_entries,
+            kept_log_bytes: retention.kept_bytes,
+        }
+    }
+}
+
+impl Storage {
+    /// As the replica takes them.
+    pub(crate) fn tuning(&self) -> consensus::Tuning {
+        consensus::Tuning {
+            log: LogOptions { segment_bytes: self.log_segment_bytes, ..LogOptions::default() },
+            retention: consensus::Retention {
+                log_bytes: self.checkpoint_log_bytes,
+                age: Duration::from_secs(self.checkpoint_age_s),
+                kept_entries: self.kept_log_entries,
+                kept_bytes: self.kept_log_bytes,
+            },
+        }
+    }
+
+    fn check(&self) -> anyhow::Result<()> {
+        let bytes = self.log_segment_bytes;
+        anyhow::ensure!(
+            SEGMENT_BYTES.contains(&bytes) && bytes.is_multiple_of(SEGMENT_UNIT_BYTES),
+            "[storage] log_segment_bytes: 1 MiB to 1 GiB, in whole KiB"
+        );
+        anyhow::ensure!(self.checkpoint_log_bytes > 0, "[storage] checkpoint_log_bytes: at least 1");
+        anyhow::ensure!(self.checkpoint_age_s > 0, "[storage] checkpoint_age_s: at least 1");
+        Ok(())
+    }
+}
+
+/// The audit trail of this node. It cannot be switched off.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub(crate) struct Audit {
+    /// Days for which records are kept.
+    days: u32,
+    /// Bytes of the archive beyond which its oldest records go earlier.
+    max_bytes: u64,
+    /// The place that must have the request of a read before its value leaves.
+    pub(crate) durable: Durable,
+    /// Other places that get the records of this node.
+    pub(crate) file: Option<AuditFile>,
+    pub(crate) syslog: Option<SyslogServer>,
+    pub(crate) https: Option<HttpsCollector>,
+}
+
+/// A file that gets the records.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct AuditFile {
+    pub(crate) path: PathBuf,
+}
+
+/// A server of syslog over TLS that gets the records.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct SyslogServer {
+    /// `host:port`
+    address: String,
+    /// Authorities of its certificate; `None` for those of the system.
+    #[serde(default)]
+    pub(crate) ca: Option<PathBuf>,
+    /// The client certificate and its private key, in PEM.
+    pub(crate) certificate: Option<PathBuf>,
+    pub(crate) key: Option<PathBuf>,
+    /// The longest message that the server accepts. Larger records are shortened.
+    #[serde(default = "syslog_message_bytes")]
+    pub(crate) max_message_bytes: usize,
+    /// False for a server or proxy that does not close its side of a connection in order.
+    #[serde(default = "enabled")]
+    pub(crate) confirm_by_close: bool,
+}
+
+/// The default limit of rsyslog.
+const fn syslog_message_bytes() -> usize {
+    8_096
+}
+
+const fn enabled() -> bool {
+    true
+}
+
+impl SyslogServer {
+    fn check(&self) -> anyhow::Result<()> {
+        anyhow::ensure!(
+            self.certificate.is_some() == self.key.is_some(),
+            "[audit.syslog]: set both certificate and key, or neither"
+        );
+        anyhow::ensure!(
+            SYSLOG_MESSAGE_BYTES.contains(&self.max_message_bytes),
+            "[audit.syslog] max_message_bytes: 2048 to 16777216"
+        );
+        self.place().map(drop)
+    }
+
+    /// Host and port.
+    ///
+    /// # Errors
+    /// The address is not `host:port`.
+    pub(crate) fn place(&self) -> anyhow::Result<(String, u16)> {
+        host_and_port(&self.address).ok_or_else(|| anyhow::anyhow!("[audit.syslog] address must be host:port"))
+    }
+}
+
+/// Splits `host:port`, and removes the brackets of an IPv6 address.
+pub(crate) fn host_and_port(address: &str) -> Option<(String, u16)> {
+    let (host, port) = address.rsplit_once(':')?;
+    let host = host.trim_start_matches('[').trim_end_matches(']');
+    (!host.is_empty()).then(|| host.to_owned()).zip(port.parse().ok())
+}
+
+/// A collector that gets the records by HTTPS.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct HttpsCollector {
+    pub(crate) url: String,
+    /// Authorities of its certificate; `None` for those of the system.
+    #[serde(default)]
+    pub(crate) ca: Option<PathBuf>,
+    /// A private file with the value of the header `Authorization`.
+    #[serde(default)]
+    pub(crate) authorization_file: Option<PathBuf>,
+}
+
+/// The place that has the beginning of a read before its answer leaves.
+#[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Durable {
+    /// The disk of this node.
+    Disk,
+    /// The memory of this node and of another member, or else the disk.
+    TwoMachines,
+}
+
+impl Default for Audit {
+    fn default() -> Self {
+        Self { days: 90, max_bytes: 16 << 30, durable: Durable::Disk, file: None, syslog: None, https: None }
+    }
+}
+
+impl Audit {
+    /// As the trail takes them. The segments of its log are no longer than those of Raft's.
+    pub(crate) fn options(&self, storage: &Storage) -> TrailOptions {
+        TrailOptions {
+            segment_bytes: storage.log_segment_bytes.min(AUDIT_SEGMENT_BYTES),
+            log_bytes: AUDIT_LOG_BYTES,
+            archive_bytes: self.max_bytes,
+            days: self.days,
+            region: String::new(),
+            now: || Timestamp::ZERO,
+        }
+    }
+
+    fn check(&self) -> anyhow::Result<()> {
+        anyhow::ensure!(AUDIT_DAYS.contains(&self.days), "[audit] days: 1 to 3650");
+        anyhow::ensure!(self.max_bytes >= AUDIT_LOG_BYTES, "[audit] max_bytes: at least {AUDIT_LOG_BYTES}");
+        let is_https = |https: &HttpsCollector| https.url.starts_with("https://");
+        anyhow::ensure!(self.https.as_ref().is_none_or(is_https), "[audit.https] url must start with https://");
+        self.syslog.as_ref().map_or(Ok(()), SyslogServer::check)
+    }
+}
+
+/// The limits of one client on this node. Under contention principals have equal shares whatever is written here.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub(crate) struct Limits {
+    /// Requests a second of one principal; 0 for no ceiling.
+    requests_per_second: u32,
+    /// Requests that a principal may make at once above that rate.
+    request_burst: NonZeroU32,
+    /// Failed authentications a second of one credential from one address; 0 for no ceiling.
+    failures_per_second: u32,
+    /// Failed authentications at once above that rate.
+    failure_burst: NonZeroU32,
+}
+
+impl Default for Limits {
+    fn default() -> Self {
+        let burst = |tokens| NonZeroU32::new(tokens).unwrap_or(NonZeroU32::MIN);
+        Self { requests_per_second: 0, request_burst: burst(1_000), failures_per_second: 10, failure_burst: burst(100) }
+    }
+}
+
+impl Limits {
+    /// As the service takes them.
+    pub(crate) fn service(&self) -> ServiceLimits {
+        let rate = |per_second, burst| NonZeroU32::new(per_second).map(|per_second| Rate { per_second, burst });
+        ServiceLimits {
+            requests: rate(self.requests_per_second, self.request_burst),
+            failures: rate(self.failures_per_second, self.failure_burst),
+        }
+    }
+}
+
+/// The stale and lease reads of secrets that this node serves. Without this section it serves none.
+#[derive(Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub(crate) struct Reads {
+    /// True if `lease` may be asked for.
+    lease: bool,
+    /// The oldest data that `stale` may ask for; 0 when it may not.
+    stale_max_age_ms: u64,
+}
+
+impl Reads {
+    /// As the service takes them.
+    pub(crate) fn relaxed(&self) -> RelaxedReads {
+        let stale_max_age = Some(Duration::from_millis(self.stale_max_age_ms)).filter(|age| !age.is_zero());
+        RelaxedReads { lease: self.lease, stale_max_age }
+    }
+}
+
+/// The rotation of secrets while this node leads. It must be the same on every node, or a change of the leader changes
+/// it.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub(crate) struct Rotation {
+    /// Seconds before each further try of a step that has failed.
+    retry_after_s: Vec<u64>,
+    /// Rotations that are carried out at once.
+    at_once: usize,
+    /// Rotations that begin in a second.
+    per_second: u32,
+    /// True if a built-in rotator without hosts may reach this machine, and one without users may change any user.
+    allow_loopback: bool,
+    /// Networks and hosts of functions and services that may be called. Without a list only the cluster, the link and
+    /// what a cloud tells its machines are out of reach.
+    allow_networks: Option<Vec<String>>,
+    allow_hosts: Option<Vec<String>>,
+}
+
+impl Default for Rotation {
+    fn default() -> Self {
+        let RotationSettings { retry_after, at_once, per_second, allow_loopback, .. } = RotationSettings::default();
+        let retry_after_s = retry_after.iter().map(Duration::as_secs).collect();
+        Self { retry_after_s, at_once, per_second, allow_loopback, allow_networks: None, allow_hosts: None }
+    }
+}
+
+impl Rotation {
+    /// As the service takes them; `ports` are those of this node that are not in its membership.
+    ///
+    /// # Errors
+    /// The entry that is no network or no host.
+    pub(crate) fn settings(&self, ports: Vec<u16>) -> anyhow::Result<RotationSettings> {
+        let destinations = self.destinations()?;
+        let retry_after = self.retry_after_s.iter().map(|seconds| Duration::from_secs(*seconds)).collect();
+        let Self { at_once, per_second, allow_loopback, .. } = *self;
+        let helper = Some(RotatorHelper::of_this_program(ROTATOR_HELPER));
+        Ok(RotationSettings { retry_after, at_once, per_second, allow_loopback, helper, destinations, ports })
+    }
+
+    fn destinations(&self) -> anyhow::Result<Destinations> {
+        let listed = Destinations::parse(self.allow_networks.as_deref(), self.allow_hosts.as_deref());
+        listed.map_err(|why| anyhow::anyhow!("[rotation]: {why}"))
+    }
+
+    fn check(&self) -> anyhow::Result<()> {
+        anyhow::ensure!(self.retry_after_s.len() <= ROTATION_RETRIES, "[rotation] retry_after_s: at most 10 tries");
+        anyhow::ensure!(
+            self.retry_after_s.iter().all(|seconds| (1..=MOST_RETRY_S).contains(seconds)),
+            "[rotation] retry_after_s: 1 second to a day"
+        );
+        anyhow::ensure!(ROTATIONS_AT_ONCE.contains(&self.at_once), "[rotation] at_once: 1 to 1024");
+        anyhow::ensure!(ROTATIONS_PER_SECOND.contains(&self.per_second), "[rotation] per_second: 1 to 100");
+        self.destinations().map(drop)
+    }
+}
+
+/// Places from which the keys of identity providers may be fetched. Without a list only this machine and the cluster
+/// are out of reach.
+#[derive(Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub(crate) struct Oidc {
+    allow_networks: Option<Vec<String>>,
+    allow_hosts: Option<Vec<String>>,
+}
+
+impl Oidc {
+    /// As the service takes them.
+    ///
+    /// # Errors
+    /// The entry that is no network or no host.
+    pub(crate) fn key_sources(&self) -> anyhow::Result<Destinations> {
+        let sources = Destinations::parse(self.allow_networks.as_deref(), self.allow_hosts.as_deref());
+        sources.map_err(|why| anyhow::anyhow!("[oidc]: {why}"))
+    }
+}
+
+/// Metrics, in the format of Prometheus.
+#[derive(Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub(crate) struct Metrics {
+    /// A port for them alone; `None` for the client port.
+    pub(crate) listen: Option<SocketAddr>,
+}
+
+/// The log, on stderr.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub(crate) struct Log {
+    /// Directives such as `info,consensus=debug`.
+    pub(crate) filter: String,
+    pub(crate) format: LogFormat,
+}
+
+impl Default for Log {
+    fn default() -> Self {
+        Self { filter: "info,openraft=error".to_owned(), format: LogFormat::Text }
+    }
+}
+
+/// The form of log lines.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum LogFormat {
+    Text,
+    Json,
+}
+
+impl Config {
+    /// Reads `path`, with the overrides of the environment.
+    ///
+    /// # Errors
+    /// [`Usage`] names the file, the key or the variable that is wrong.
+    pub fn load(path: &Path) -> anyhow::Result<Self> {
+        // A restore writes the configuration last, and a relative path has an empty parent.
+        let dir = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
+        if is_half_made(dir).unwrap_or(false) {
+            return Err(DataDirError::HalfMade(dir.to_owned()).into());
+        }
+        let text = files::read_text(path).map_err(|error| Usage(format!("{error:#}")))?;
+        let environment = texts(std::env::vars_os())?;
+        Self::parse(&text, environment.into_iter())
+            .map_err(|error| Usage(format!("{}: {error:#}", path.display())).into())
+    }
+
+    fn parse(text: &str, environment: impl Iterator<Item = (String, String)>) -> anyhow::Result<Self> {
+        // TOML forbids a lone carriage return, so it can only be the line ending of an old editor.
+        let mut table: Table = files::parse_toml(&text.replace("\r\n", "\n").replace('\r', "\n"))?;
+        let mut credentials_dir = None;
+        for (name, value) in environment {
+            if name == CREDENTIALS_VARIABLE {
+                credentials_dir = Some(PathBuf::from(value));
+                continue;
+            }
+            replace(&mut table, &name, value)?;
+        }
+        anyhow::ensure!(!table.is_empty(), "the file has no settings; `conclave operator issue-node` writes one");
+        // The name of the key is on a second line of the error.
+        let one_line = |error: toml::de::Error| anyhow::anyhow!(error.to_string().trim_end().replace('\n', " "));
+        let mut config: Self = table.try_into().map_err(one_line)?;
+        config.keys.credentials_dir = credentials_dir;
+        if let Some(token) = &mut config.keys.pkcs11 {
+            token.refused_pin_note = Some(config.node.data_dir.join(REFUSED_PIN_NOTE));
+        }
+        config.keys.check()?;
+        let timing = config.raft.timing();
+        anyhow::ensure!(
+            timing.heartbeat < timing.election_min && timing.election_min < timing.election_max,
+            "[raft]: heartbeat_ms < election_min_ms < election_max_ms must hold"
+        );
+        anyhow::ensure!(
+            timing.election_max <= MAX_ELECTION,
+            "[raft]: a leader would be missed for {} s; at most {} s are allowed",
+            timing.election_max.as_secs(),
+            MAX_ELECTION.as_secs()
+        );
+        config.tls.check()?;
+        config.storage.check()?;
+        config.audit.check()?;
+        config.rotation.check()?;
+        config.oidc.key_sources()?;
+        config.notify.check()?;
+        config.usage.prices()?;
+        config.console.iter().try_for_each(console::Console::check)?;
+        anyhow::ensure!(config.node.worker_threads > 0, "[node] worker_threads: at least 1");
+        Ok(config)
+    }
+}
+
+fn one_per_core() -> usize {
+    std::thread::available_parallelism().map_or(1, usize::from)
+}
+
+fn node_id<'de, D: Deserializer<'de>>(deserializer: D) -> Result<NodeId, D::Error> {
+    match u64::deserialize(deserializer)? {
+        0 => Err(de::Error::custom("node ids begin at 1")),
+        id => Ok(NodeId(id)),
+    }
+}
+
+fn cluster_id<'de, D: Deserializer<'de>>(deserializer: D) -> Result<ClusterId, D::Error> {
+    String::deserialize(deserializer)?.parse().map_err(|_| de::Error::custom("a cluster id is a UUID"))
+}
+
+fn regions<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Region>, D::Error> {
+    let names = Vec::<String>::deserialize(deserializer)?;
+    if names.is_empty() {
+        return Err(de::Error::custom("at least one region"));
+    }
+    names.iter().map(|name| Region::parse(name).map_err(de::Error::custom)).collect()
+}
+
+fn dial<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BTreeMap<NodeId, String>, D::Error> {
+    let by_text = BTreeMap::<String, String>::deserialize(deserializer)?;
+    let mut by_id = BTreeMap::new();
+    for (text, address) in by_text {
+        let id = text.parse().map_err(|_| de::Error::custom(format!("[peer.dial] {text}: not a node id")))?;
+        if by_id.insert(NodeId(id), address).is_some() {
+            return Err(de::Error::custom(format!("[peer.dial] {text}: the node is there twice")));
+        }
+    }
+    Ok(by_id)
+}
+
+/// Reads a certificate file that the configuration names. A warning goes to stderr, because `--check` has no log.
+pub(crate) fn read_certificates(path: &Path) -> anyhow::Result<String> {
+    files::read_certificates(path, |warning| {
+        // A closed stderr must not prevent startup.
+        let _closed = writeln!(io::stderr(), "warning: {warning}");
+    })
+}
+
+/// The example with its data in that directory.
+#[cfg(test)]
+pub(crate) fn example_in(data_dir: &Path) -> Config {
+    let data_dir = data_dir.display().to_string();
+    let keyring = format!("{data_dir}/keyring");
+    let variables = [("CONCLAVE_NODE_DATA_DIR", data_dir), ("CONCLAVE_KEYS_KEYRING", keyring)];
+    let variables = variables.into_iter().map(|(name, value)| (name.to_owned(), value));
+    Config::parse(include_str!("../../../../deploy/conclave.toml"), variables).expect("the example parses")
+}
+
+/// Parses the example with more sections appended.
+#[cfg(test)]
+pub(crate) fn example_with(sections: &str) -> anyhow::Result<Config> {
+    Config::parse(&format!("{}\n{sections}", include_str!("../../../../deploy/conclave.toml")), std::iter::empty())
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,198 @@
+//! `grpc.health.v1`, for load balancers, and for clients of gRPC that choose among nodes. It answers as `/readyz` does,
+//! and like that it asks for no credential.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Router;
+use axum::body::Body;
+use axum::extract::Request;
+use axum::response::{IntoResponse, Response};
+use axum::routing::post;
+use futures_util::stream::{self, BoxStream};
+use net::ConnectionInfo;
+use tasks::{FairPool, Permit, PoolLimits, Source};
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+use tonic::Status;
+use tonic_health::pb::health_check_response::ServingStatus;
+use tonic_health::pb::health_server::{Health, HealthServer};
+use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
+use tower::ServiceExt;
+use types::limits;
+
+const PATH: &str = "/grpc.health.v1.Health/{method}";
+/// Bytes of a request, which holds the name of a service.
+const REQUEST_BYTES: usize = 1 << 10;
+/// Time for a request to come. Anybody may send one.
+const REQUEST_TIME: Duration = Duration::from_secs(5);
+/// Pause between two looks at the node for all that watch its health.
+const LOOK_EVERY: Duration = Duration::from_millis(250);
+/// Concurrent streams, shared by source address. A client has one for each connection.
+const WATCHES: PoolLimits = PoolLimits { capacity: limits::CLIENT_CONNECTIONS, share_percent: 90, waiters: 0 };
+
+/// The health of all services of a node.
+struct Checked<F> {
+    /// Says whether the node is ready.
+    is_ready: Arc<F>,
+    /// The last status that was seen. It has no sender any more once the node stops.
+    seen: watch::Receiver<ServingStatus>,
+    watches: FairPool<Option<Source>>,
+}
+
+impl<F: Fn() -> bool + Send + Sync + 'static> Checked<F> {
+    fn new(is_ready: F, stopping: CancellationToken) -> Self {
+        let is_ready = Arc::new(is_ready);
+        let (sender, seen) = watch::channel(status(is_ready()));
+        tokio::spawn(follow(is_ready.clone(), sender, stopping));
+        Self { is_ready, seen, watches: FairPool::new(WATCHES) }
+    }
+}
+
+const fn status(is_ready: bool) -> ServingStatus {
+    if is_ready { ServingStatus::Serving } else { ServingStatus::NotServing }
+}
+
+/// Looks at the node until it stops. The end of the sender then ends all streams, so that the stop does not wait for
+/// them.
+async fn follow(is_ready: Arc<impl Fn() -> bool>, seen: watch::Sender<ServingStatus>, stopping: CancellationToken) {
+    while tokio::time::timeout(LOOK_EVERY, stopping.cancelled()).await.is_err() && !seen.is_closed() {
+        let now = status(is_ready());
+        seen.send_if_modified(|before| std::mem::replace(before, now) != now);
+    }
+    seen.send_replace(ServingStatus::NotServing);
+}
+
+/// A stream of the status: the one of now, and then each other one.
+struct Watched {
+    seen: watch::Receiver<ServingStatus>,
+    has_told: bool,
+    is_known: bool,
+    _place: Permit<Option<Source>>,
+}
+
+impl Watched {
+    async fn next(mut self) -> Option<(Result<HealthCheckResponse, Status>, Self)> {
+        if self.has_told {
+            self.seen.changed().await.ok()?;
+        }
+        self.has_told = true;
+        let seen = *self.seen.borrow_and_update();
+        let status = if self.is_known { seen } else { ServingStatus::ServiceUnknown };
+        Some((Ok(HealthCheckResponse { status: status.into() }), self))
+    }
+}
+
+fn is_known(service: &str) -> bool {
+    service.is_empty() || grpc::has_service(service)
+}
+
+#[tonic::async_trait]
+impl<F: Fn() -> bool + Send + Sync + 'static> Health for Checked<F> {
+    type WatchStream = BoxStream<'static, Result<HealthCheckResponse, Status>>;
+
+    async fn check(
+        &self,
+        request: tonic::Request<HealthCheckRequest>,
+    ) -> Result<tonic::Response<HealthCheckResponse>, Status> {
+        if !is_known(&request.get_ref().service) {
+            return Err(Status::not_found("there is no service of that name"));
+        }
+        Ok(tonic::Response::new(HealthCheckResponse { status: status((self.is_ready)()).into() }))
+    }
+
+    async fn watch(
+        &self,
+        request: tonic::Request<HealthCheckRequest>,
+    ) -> Result<tonic::Response<Self::WatchStream>, Status> {
+        let source = request.extensions().get::<ConnectionInfo>().map(|connection| connection.peer_addr.ip().into());
+        let place = self.watches.try_acquire(source, 1);
+        // The protocol has clients go on without the stream after this answer.
+        let place = place.map_err(|_| Status::unimplemented("too many clients watch the health of this node"))?;
+        let is_known = is_known(&request.get_ref().service);
+        let watched = Watched { seen: self.seen.clone(), has_told: false, is_known, _place: place };
+        let stream: Self::WatchStream = Box::pin(stream::unfold(watched, Watched::next));
+        let mut response = tonic::Response::new(stream);
+        response.extensions_mut().insert(net::Endless);
+        Ok(response)
+    }
+}
+
+/// Serves the health of a node until it stops.
+pub(crate) fn routes(is_ready: impl Fn() -> bool + Send + Sync + 'static, stopping: &CancellationToken) -> Router {
+    let server = HealthServer::new(Checked::new(is_ready, stopping.clone())).max_decoding_message_size(REQUEST_BYTES);
+    Router::new().route(PATH, post(move |request: Request| answer(server.clone(), request)))
+}
+
+async fn answer<F: Fn() -> bool + Send + Sync + 'static>(
+    server: HealthServer<Checked<F>>,
+    request: Request,
+) -> Response {
+    match tokio::time::timeout(REQUEST_TIME, server.oneshot(request)).await {
+        Ok(Ok(answer)) => answer.into_response(),
+        Ok(Err(never)) => match never {},
+        Err(_) => Status::deadline_exceeded("the request did not come in time").into_http::<Body>(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicBool, Ordering};
+
+    use tonic::Code;
+    use tonic_health::pb::health_client::HealthClient;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn every_service_is_as_healthy_as_the_node_is_ready() {
+        let ready = Arc::new(AtomicBool::new(false));
+        let is_ready = ready.clone();
+        let mut client = HealthClient::new(routes(move || is_ready.load(Ordering::Relaxed), &CancellationToken::new()));
+        let mut check = async |service: &str| {
+            let answer = client.check(HealthCheckRequest { service: service.to_owned() }).await;
+            answer.map(|answer| answer.get_ref().status()).map_err(|status| status.code())
+        };
+        assert_eq!(check("").await, Ok(ServingStatus::NotServing));
+        ready.store(true, Ordering::Relaxed);
+        for service in ["", "conclave.secrets.v1.Secrets", "conclave.cluster.v1.Seal"] {
+            assert_eq!(check(service).await, Ok(ServingStatus::Serving), "{service}");
+        }
+        assert_eq!(check("conclave.secrets.v1.Other").await, Err(Code::NotFound));
+        assert!(check(&"x".repeat(REQUEST_BYTES)).await.is_err());
+    }
+
+    #[tokio::test]
+    async fn one_source_cannot_take_all_streams() {
+        let health = Checked::new(|| true, CancellationToken::new());
+        let greedy = Some(std::net::IpAddr::from([192, 0, 2, 1]).into());
+        let _flood: Vec<_> = std::iter::from_fn(|| health.watches.try_acquire(greedy, 1).ok()).collect();
+        assert!(health.watch(tonic::Request::new(HealthCheckRequest::default())).await.is_ok());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn clients_are_told_of_each_change_until_the_node_stops() {
+        let (ready, stopping) = (Arc::new(AtomicBool::new(true)), CancellationToken::new());
+        let is_ready = ready.clone();
+        let mut client = HealthClient::new(routes(move || is_ready.load(Ordering::Relaxed), &stopping));
+        let mut watch = async |service: &str| {
+            let request = HealthCheckRequest { service: service.to_owned() };
+            client.watch(request).await.unwrap().into_inner()
+        };
+        let (mut node, mut unknown) = (watch("").await, watch("conclave.secrets.v1.Other").await);
+        let next = async |stream: &mut tonic::Streaming<HealthCheckResponse>| {
+            stream.message().await.unwrap().map(|answer| answer.status())
+        };
+        assert_eq!(next(&mut node).await, Some(ServingStatus::Serving));
+        assert_eq!(next(&mut unknown).await, Some(ServingStatus::ServiceUnknown));
+        ready.store(false, Ordering::Relaxed);
+        assert_eq!(next(&mut node).await, Some(ServingStatus::NotServing));
+        ready.store(true, Ordering::Relaxed);
+        assert_eq!(next(&mut node).await, Some(ServingStatus::Serving));
+        stopping.cancel();
+        assert_eq!(next(&mut node).await, Some(ServingStatus::NotServing));
+        assert_eq!(next(&mut node).await, None);
+        let mut late = watch("").await;
+        assert_eq!((next(&mut late).await, next(&mut late).await), (Some(ServingStatus::NotServing), None));
+    }
+}

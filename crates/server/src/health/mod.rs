@@ -1,0 +1,104 @@
+//! `/healthz` and `/readyz`, for load balancers and supervisors; nothing in them is secret.
+//!
+//! A node is ready unless it would refuse every read of a secret. Load shedding does not count: it affects only some
+//! callers, and taking a busy node out of service would overload the others.
+
+pub(crate) mod grpc_service;
+pub(crate) mod rate_limit;
+
+use std::borrow::Cow;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use audit::{NodeTrail, Trail};
+use axum::extract::State;
+use consensus::{Replica, Role};
+use http::StatusCode;
+use service::Service;
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
+use types::limits::REQUEST_DEADLINE;
+
+/// Pause between two probes of the read path, after a success and after a failure.
+const PROBE_INTERVAL: Duration = Duration::from_secs(1);
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The process serves. The second line is its role: `leader`, `standby`, or `sealed` for a node that waits to be
+/// unsealed.
+pub(crate) async fn live(State(replica): State<Replica>) -> &'static str {
+    match replica.status().role {
+        Role::Leader => "ok\nleader\n",
+        Role::Follower | Role::Candidate | Role::Learner => "ok\nstandby\n",
+    }
+}
+
+/// Reports whether reads can succeed on this node.
+pub(crate) async fn ready(State(readiness): State<Arc<Readiness>>) -> (StatusCode, String) {
+    match readiness.failure() {
+        Some(reason) => (StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n")),
+        None => (StatusCode::OK, "ready\n".to_owned()),
+    }
+}
+
+/// The conditions under which an unsealed node serves reads.
+pub(crate) struct Readiness {
+    service: Service,
+    trail: Arc<NodeTrail>,
+    stopping: CancellationToken,
+    /// The reason why the last probe failed.
+    stalled: Mutex<Option<&'static str>>,
+}
+
+impl Readiness {
+    /// Probes the read path in the background until `stopping` is cancelled.
+    pub(crate) fn start(service: &Service, trail: &Arc<NodeTrail>, stopping: &CancellationToken) -> Arc<Self> {
+        let (service, trail) = (service.clone(), trail.clone());
+        let readiness = Arc::new(Self { service, trail, stopping: stopping.clone(), stalled: Mutex::default() });
+        tokio::spawn(stopping.clone().run_until_cancelled_owned(readiness.clone().watch()));
+        readiness
+    }
+
+    /// Returns the reason why reads would fail.
+    pub(crate) fn failure(&self) -> Option<Cow<'static, str>> {
+        self.known_failure().or_else(|| self.stalled.lock().unwrap_or_else(PoisonError::into_inner).map(Cow::from))
+    }
+
+    /// Checks the conditions that the node tracks anyway.
+    fn known_failure(&self) -> Option<Cow<'static, str>> {
+        let replica = self.service.replica();
+        let reason = if self.stopping.is_cancelled() {
+            "stopping"
+        } else if replica.expelled().is_some() {
+            "not a member"
+        } else if !replica.has_quorum() {
+            "no quorum"
+        } else if !replica.has_caught_up() {
+            "catching up"
+        } else if !self.service.ready() {
+            "not ready"
+        } else {
+            return self.trail.ready().err().map(|reason| format!("cannot record requests: {reason}").into());
+        };
+        Some(reason.into())
+    }
+
+    /// Detects stalls, which set no flag: a hanging disk, or a node that has fallen behind since its start.
+    async fn watch(self: Arc<Self>) {
+        loop {
+            let stalled = if self.known_failure().is_some() { None } else { self.probe().await };
+            // A probe that failed for a known reason must not keep the node unready after that reason is gone.
+            let stalled = stalled.filter(|_| self.known_failure().is_none());
+            *self.stalled.lock().unwrap_or_else(PoisonError::into_inner) = stalled;
+            sleep(if stalled.is_some() { RETRY_INTERVAL } else { PROBE_INTERVAL }).await;
+        }
+    }
+
+    /// Waits for the two things that every read waits for, with a request's deadline.
+    async fn probe(&self) -> Option<&'static str> {
+        if self.service.replica().read_barrier(Instant::now() + REQUEST_DEADLINE).await.is_err() {
+            return Some("behind the leader");
+        }
+        let flushed = timeout(REQUEST_DEADLINE, self.trail.flush().durable()).await;
+        flushed.is_err().then_some("cannot record requests: the disk of the audit trail does not respond")
+    }
+}

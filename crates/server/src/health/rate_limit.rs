@@ -1,0 +1,108 @@
+//! The pace of probes: `/healthz`, `/readyz`, `/metrics` and `grpc.health.v1`, which anybody may ask without a
+//! credential.
+//!
+//! Probes pass none of the bounds of other requests. So each address has a pace of its own, and above it an answer
+//! waits a moment. None is refused: a load balancer would take the node out of service because of somebody else behind
+//! its address.
+
+use std::collections::HashMap;
+use std::net::{IpAddr, Ipv6Addr};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use axum::extract::{Request, State};
+use axum::middleware::Next;
+use axum::response::Response;
+use net::ConnectionInfo;
+
+/// Time between two answers to one address that has had its [`AT_ONCE`].
+const INTERVAL: Duration = Duration::from_millis(10);
+/// Answers that an address gets without a wait.
+const AT_ONCE: u32 = 100;
+/// The longest wait, which health checks have the patience for.
+const LONGEST_WAIT: Duration = Duration::from_millis(250);
+/// Addresses that are told apart. Others share one pace.
+const ADDRESSES: usize = 4_096;
+const OTHERS: IpAddr = IpAddr::V6(Ipv6Addr::UNSPECIFIED);
+
+/// The probes that addresses have sent lately.
+#[derive(Debug, Default)]
+pub(crate) struct Pace {
+    /// Time at which all that an address has asked would be answered at the interval.
+    until: Mutex<HashMap<IpAddr, Instant>>,
+}
+
+/// Has a probe wait for its turn.
+pub(crate) async fn in_turn(State(pace): State<Arc<Pace>>, request: Request, next: Next) -> Response {
+    let connection = request.extensions().get::<ConnectionInfo>();
+    let wait = connection.map(|connection| pace.wait(connection.peer_addr.ip(), Instant::now()));
+    if let Some(wait) = wait.filter(|wait| !wait.is_zero()) {
+        tokio::time::sleep(wait).await;
+    }
+    next.run(request).await
+}
+
+impl Pace {
+    fn wait(&self, address: IpAddr, now: Instant) -> Duration {
+        let mut until = self.until.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut asker = network(address);
+        if until.len() >= ADDRESSES && !until.contains_key(&asker) {
+            until.retain(|_, until| *until > now);
+            if until.len() >= ADDRESSES {
+                asker = OTHERS;
+            }
+        }
+        let until = until.entry(asker).or_insert(now);
+        let free = now + AT_ONCE * INTERVAL;
+        *until = ((*until).max(now) + INTERVAL).min(free + LONGEST_WAIT);
+        until.saturating_duration_since(free)
+    }
+}
+
+/// The address, or the network of one machine, which has 2^64 addresses of IPv6.
+fn network(address: IpAddr) -> IpAddr {
+    match address.to_canonical() {
+        IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() & !u128::from(u64::MAX)).into(),
+        v4 @ IpAddr::V4(_) => v4,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn v4(number: u32) -> IpAddr {
+        std::net::Ipv4Addr::from_bits(number).into()
+    }
+
+    #[test]
+    fn an_address_that_asks_too_often_waits_and_no_other_one_does() {
+        let (pace, now) = (Pace::default(), Instant::now());
+        for _ in 0..AT_ONCE {
+            assert_eq!(pace.wait(v4(1), now), Duration::ZERO);
+        }
+        assert_eq!(pace.wait(v4(1), now), INTERVAL);
+        for _ in 0..1_000 {
+            assert!(pace.wait(v4(1), now) <= LONGEST_WAIT);
+        }
+        assert_eq!(pace.wait(v4(1), now), LONGEST_WAIT);
+        assert_eq!(pace.wait(v4(2), now), Duration::ZERO);
+        // The waits before are forgotten.
+        assert_eq!(pace.wait(v4(1), now + LONGEST_WAIT + 2 * INTERVAL), Duration::ZERO);
+    }
+
+    #[test]
+    fn one_machine_has_one_pace_and_there_are_only_so_many() {
+        let (pace, now) = (Pace::default(), Instant::now());
+        for number in 0..u128::from(AT_ONCE) {
+            pace.wait(Ipv6Addr::from_bits((0x2001_0db8 << 96) | number).into(), now);
+        }
+        assert_eq!(pace.wait("2001:db8::ffff".parse().unwrap(), now), INTERVAL);
+        for number in 0..10_000 {
+            pace.wait(v4(number), now);
+        }
+        assert!(pace.until.lock().unwrap().len() <= ADDRESSES + 1);
+        assert_eq!(pace.wait(v4(20_000), now), LONGEST_WAIT, "others share one");
+        assert_eq!(pace.wait(v4(20_000), now + Duration::from_secs(60)), Duration::ZERO);
+    }
+}

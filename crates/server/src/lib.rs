@@ -1,0 +1,28 @@
+//! A Conclave node: it loads the configuration, unseals the keyring, and wires the other crates together.
+//!
+//! [`run`] is the entry point, and the `node` module holds the order of startup and shutdown. Requests are handled by
+//! `service` and the frontends, not here. This crate does not parse the command line or write to stdout.
+
+mod audit;
+mod clock;
+mod config;
+pub mod hardening;
+mod health;
+mod listeners;
+mod logging;
+mod metrics;
+mod node;
+mod options;
+mod runtime;
+mod seal;
+mod signals;
+mod startup;
+mod tls;
+
+pub use crate::audit::trail::{FOLDER, anchors};
+pub use crate::clock::SystemClock;
+pub use crate::config::Config;
+pub use crate::node::{Outcome, run};
+pub use crate::options::Options;
+pub use crate::seal::providers::{AtHand, barrier};
+pub use crate::startup::check::CheckReport;

@@ -1,0 +1,77 @@
+//! The paths of the client port: probes, metrics and the two fronts.
+
+use std::future::ready;
+use std::sync::Arc;
+
+use axum::Router;
+use axum::extract::Request;
+use axum::middleware::from_fn_with_state;
+use axum::routing::get;
+use http::Method;
+use http::header::CONTENT_TYPE;
+use net::Handler;
+use service::Service;
+use tokio_util::sync::CancellationToken;
+use types::{ApiError, ErrorCode};
+
+use super::non_member::{self, Unjoined};
+use super::unavailable::refused;
+use crate::health::rate_limit::{self, Pace};
+use crate::health::{self, Readiness, grpc_service};
+use crate::metrics::{self, Metrics};
+
+/// Path of the service that seals and unseals nodes.
+pub(crate) const SEAL_SERVICE: &str = "/conclave.cluster.v1.Seal/";
+
+/// Everything that the client port answers.
+pub(crate) fn app(
+    service: &Service,
+    readiness: Arc<Readiness>,
+    stopping: &CancellationToken,
+    metrics: &Arc<Metrics>,
+    unjoined: &Arc<Unjoined>,
+) -> Handler {
+    let not_in_a_cluster = from_fn_with_state(unjoined.clone(), non_member::is_not_ready);
+    let is_ready = {
+        let (readiness, unjoined) = (readiness.clone(), unjoined.clone());
+        move || unjoined.advice().is_none() && readiness.failure().is_none()
+    };
+    let fronts = fronts(service, unjoined.clone());
+    let router = Router::new()
+        .route("/healthz", get(health::live).with_state(service.replica().clone()))
+        .route("/metrics", get(metrics::of_node).with_state(metrics.clone()))
+        .route("/readyz", get(health::ready).with_state(readiness).layer(not_in_a_cluster))
+        .merge(grpc_service::routes(is_ready, stopping))
+        .layer(from_fn_with_state(Arc::<Pace>::default(), rate_limit::in_turn))
+        .fallback_service(fronts.clone());
+    let router = Handler::from(router);
+    Handler::new(move |request| if is_operation(&request) { fronts.answer(request) } else { router.answer(request) })
+}
+
+/// Both fronts, for as long as the node belongs to a cluster.
+fn fronts(service: &Service, unjoined: Arc<Unjoined>) -> Handler {
+    let grpc = aws::take_signatures(grpc::handler(service.clone()), service.clone());
+    let (aws, replica) = (aws::handler(service.clone()), service.replica().clone());
+    Handler::new(move |request| {
+        let is_grpc = is_grpc(&request);
+        // The seal is the node's own affair.
+        let advice = unjoined.advice().filter(|_| !request.uri().path().starts_with(SEAL_SERVICE));
+        match replica.expelled().map(|why| why.to_string()).or(advice) {
+            Some(why) => Box::pin(ready(refused(&ApiError::new(ErrorCode::ServiceUnavailable, why), is_grpc))),
+            None if is_grpc => grpc.answer(request),
+            None => aws.answer(request),
+        }
+    })
+}
+
+/// Returns whether a request has the usual form of an operation. The router would give it to the fronts too.
+fn is_operation(request: &Request) -> bool {
+    let path = request.uri().path();
+    request.method() == Method::POST && (path == "/" || path.starts_with("/conclave."))
+}
+
+/// Returns whether a request is a call over gRPC.
+pub(crate) fn is_grpc(request: &Request) -> bool {
+    let content_type = request.headers().get(CONTENT_TYPE);
+    content_type.is_some_and(|value| value.as_bytes().starts_with(b"application/grpc"))
+}

@@ -1,0 +1,80 @@
+//! The port of the web console. It serves as long as the process runs, and says so while the node is sealed.
+
+use std::net::Ipv6Addr;
+use std::sync::Arc;
+
+use anyhow::Context;
+use console::{Console, Settings};
+use net::ListenerLimits;
+use service::{ConsolePlace, Service};
+use tokio_util::sync::CancellationToken;
+
+use crate::config::Config;
+use crate::tls::Tls;
+
+pub(crate) const NAME: &str = "the port of the console";
+const CONNECTIONS: usize = 256;
+/// The share of one source address. A browser needs at most six connections.
+const SOURCE_SHARE_PERCENT: u8 = 50;
+
+pub(crate) struct ConsolePort {
+    console: Arc<Console>,
+    place: ConsolePlace,
+}
+
+impl ConsolePort {
+    /// Begins to serve, if the configuration has a console.
+    ///
+    /// # Errors
+    /// The address cannot be bound.
+    pub(crate) fn begin(config: &Config, tls: &Tls) -> anyhow::Result<Option<Self>> {
+        let Some(section) = &config.console else { return Ok(None) };
+        let listener = super::bind(section.listen).and_then(super::listen).context(NAME)?;
+        let is_https = !section.plain_http;
+        let local = [section.listen.ip().to_string(), "localhost".to_owned()];
+        let hosts = [&section.hosts[..], if is_https { &tls.console_hosts } else { &local }].concat();
+        let url = format!(
+            "http{}://{}:{}",
+            if is_https { "s" } else { "" },
+            link_host(config, &hosts),
+            section.listen.port()
+        );
+        let console = Console::new(Settings {
+            hosts,
+            is_https,
+            has_hsts: section.hsts,
+            times: section.times(),
+            endpoint: format!("https://{}", config.client.advertise),
+            node: config.node.id.0,
+        });
+        let (app, browsers) = (console.router(), Arc::new(tls.console.for_browsers()));
+        let limits = ListenerLimits {
+            connections: CONNECTIONS,
+            source_share_percent: SOURCE_SHARE_PERCENT,
+            ..ListenerLimits::client()
+        };
+        if is_https {
+            let _until_the_end = net::serve(listener, browsers.clone(), app, limits, CancellationToken::new());
+        } else {
+            tasks::spawn(net::serve_plaintext(listener, app.into(), limits));
+        }
+        let certificate = Box::new(move || browsers.certificate().filter(|_| is_https));
+        Ok(Some(Self { console, place: ConsolePlace { url, certificate } }))
+    }
+
+    /// Has the console serve its pages from now on.
+    pub(crate) fn open(self, service: &Service) {
+        tracing::info!(url = self.place.url, "the console listens");
+        service.show_console(self.place);
+        self.console.open(service.clone());
+    }
+}
+
+/// The host in links: a configured one, else the one that clients know the node by, else any of the console's.
+fn link_host(config: &Config, hosts: &[String]) -> String {
+    let advertised = config.client.advertise.rsplit_once(':').map_or("", |(host, _)| host.trim_matches(['[', ']']));
+    let configured = config.console.iter().flat_map(|section| &section.hosts);
+    let mut whole = configured.chain(hosts.iter().filter(|host| *host == advertised)).chain(hosts);
+    let host = whole.find(|host| !host.contains('*')).map_or(advertised, String::as_str);
+    if host.parse::<Ipv6Addr>().is_ok() { format!("[{host}]") } else { host.to_owned() }
+}

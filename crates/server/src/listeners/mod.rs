@@ -1,0 +1,104 @@
+//! The node's TCP ports: binding, serving, and the routes of the client and console ports.
+
+pub(crate) mod client;
+pub(crate) mod console;
+pub(crate) mod non_member;
+pub(crate) mod unavailable;
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use anyhow::Context;
+use axum::Router;
+use net::exchange::ServingExchange;
+use net::tls::ServerTls;
+use net::{ListenerLimits, ServeHandle};
+use tokio::net::{TcpListener, TcpSocket};
+use tokio_util::sync::CancellationToken;
+
+use crate::hardening;
+
+/// Connections that the system holds for us before they are accepted.
+pub(crate) const LISTEN_BACKLOG: u32 = 1_024;
+
+/// Names of the ports in messages.
+pub(crate) const CLIENT_PORT: &str = "the client port";
+pub(crate) const PEER_PORT: &str = "the peer port";
+pub(crate) const METRICS_PORT: &str = "the port for metrics";
+
+/// A port of the node.
+pub(crate) enum Port {
+    /// The port is bound, and no client can connect yet.
+    Bound(TcpSocket),
+    /// Connections wait to be accepted, over the change from a sealed node to one that serves.
+    Listening(std::net::TcpListener),
+}
+
+impl Port {
+    pub(crate) fn listen(self) -> anyhow::Result<Self> {
+        Ok(match self {
+            Self::Bound(socket) => Self::Listening(listen(socket)?.into_std()?),
+            listening @ Self::Listening(_) => listening,
+        })
+    }
+
+    /// A listener beside which this port stays as it is.
+    pub(crate) fn listener(&self) -> anyhow::Result<TcpListener> {
+        match self {
+            Self::Bound(_) => anyhow::bail!("the port does not listen yet"),
+            Self::Listening(listener) => Ok(TcpListener::from_std(listener.try_clone()?)?),
+        }
+    }
+
+    pub(crate) fn into_listener(self) -> anyhow::Result<TcpListener> {
+        Ok(match self {
+            Self::Bound(socket) => listen(socket)?,
+            Self::Listening(listener) => TcpListener::from_std(listener)?,
+        })
+    }
+}
+
+fn listen(socket: TcpSocket) -> anyhow::Result<TcpListener> {
+    let address = socket.local_addr()?;
+    socket.listen(LISTEN_BACKLOG).with_context(|| format!("cannot listen on {address}"))
+}
+
+/// Takes the address without listening yet.
+pub(crate) fn bind(address: SocketAddr) -> anyhow::Result<TcpSocket> {
+    let socket = if address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
+    // Connections of a process before this one may still be winding down on the port.
+    socket.set_reuseaddr(true)?;
+    socket.bind(address).with_context(|| format!("cannot bind {address}"))?;
+    Ok(socket)
+}
+
+pub(crate) fn serve_on(
+    listener: TcpListener,
+    tls: Arc<ServerTls>,
+    app: Router,
+    limits: ListenerLimits,
+    stop: &CancellationToken,
+) -> anyhow::Result<ServeHandle> {
+    Ok(net::serve(listener, tls, app, limits, stop.clone()))
+}
+
+pub(crate) fn serve_peers_on(
+    listener: TcpListener,
+    tls: Arc<ServerTls>,
+    app: Router,
+    exchange: impl ServingExchange + 'static,
+    stop: &CancellationToken,
+) -> ServeHandle {
+    net::serve_peers(listener, tls, app, Arc::new(exchange), ListenerLimits::peer(), stop.clone())
+}
+
+pub(crate) fn client_limits() -> ListenerLimits {
+    ListenerLimits { connections: hardening::client_connections(), ..ListenerLimits::client() }
+}
+
+pub(crate) async fn stop_serving(stop: &CancellationToken, listener: ServeHandle) {
+    stop.cancel();
+    if let Err(error) = listener.stopped().await {
+        tracing::warn!(%error, "a listener did not stop cleanly");
+    }
+}

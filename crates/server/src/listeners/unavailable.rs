@@ -1,0 +1,58 @@
+//! The refusal of a node that takes no requests: one that is sealed, or in no cluster, or expelled from its own.
+
+use std::time::Duration;
+
+use axum::body::Body;
+use axum::response::{IntoResponse, Response};
+use consensus::Replica;
+use http::StatusCode;
+use http::header::CONTENT_TYPE;
+use tokio_util::sync::CancellationToken;
+use types::ApiError;
+use uuid::Uuid;
+
+const AWS_JSON: &str = "application/x-amz-json-1.1";
+/// Pause between two looks whether the node still belongs to its cluster.
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+
+/// Tells the client port once the node is expelled, which is for good.
+pub(crate) async fn retire(replica: Replica, retired: CancellationToken) {
+    while replica.expelled().is_none() {
+        tokio::time::sleep(LOOK_EVERY).await;
+    }
+    retired.cancel();
+}
+
+/// The answer to a request that no front has taken, in the protocol that it came in.
+pub(crate) fn refused(error: &ApiError, is_grpc: bool) -> Response {
+    let request_id = Uuid::new_v4().to_string();
+    if is_grpc {
+        return proto::to_wire_error(error, &request_id).into_http::<Body>();
+    }
+    let status = StatusCode::from_u16(error.code.http_status()).unwrap_or(StatusCode::SERVICE_UNAVAILABLE);
+    let json = serde_json::json!({ "__type": error.code.aws_name(), "message": &*error.message });
+    (status, [(CONTENT_TYPE.as_str(), AWS_JSON), ("x-amzn-requestid", &*request_id)], json.to_string()).into_response()
+}
+
+#[cfg(test)]
+mod tests {
+    use consensus::Expelled;
+    use types::ErrorCode;
+
+    use super::*;
+
+    fn refuse(why: Expelled, is_grpc: bool) -> Response {
+        refused(&ApiError::new(ErrorCode::ServiceUnavailable, why.to_string()), is_grpc)
+    }
+
+    #[test]
+    fn each_front_is_told_that_nothing_was_done() {
+        let grpc = refuse(Expelled::Removed, true);
+        let status = tonic::Status::from_header_map(grpc.headers()).unwrap();
+        assert_eq!(proto::from_wire_error(&status).unwrap().code, Some(ErrorCode::ServiceUnavailable));
+        assert!(status.message().contains("was removed from the cluster"));
+        let aws = refuse(Expelled::OtherData, false);
+        assert_eq!(aws.status(), StatusCode::SERVICE_UNAVAILABLE);
+        assert_eq!(aws.headers()[CONTENT_TYPE], AWS_JSON);
+    }
+}

@@ -1,0 +1,113 @@
+//! The filter of the log, read strictly: a word that is no level would silence everything.
+
+use tracing_subscriber::EnvFilter;
+use tracing_subscriber::filter::LevelFilter;
+use types::edit_distance::slips;
+use types::report::Usage;
+
+const LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
+/// Names of levels elsewhere, and ours for them.
+const LOOKALIKES: [(&str, &str); 13] = [
+    ("warning", "warn"),
+    ("warnings", "warn"),
+    ("err", "error"),
+    ("errors", "error"),
+    ("fatal", "error"),
+    ("critical", "error"),
+    ("notice", "info"),
+    ("information", "info"),
+    ("verbose", "debug"),
+    ("all", "trace"),
+    ("none", "off"),
+    ("quiet", "off"),
+    ("silent", "off"),
+];
+
+/// Reads the filter of a configuration.
+///
+/// # Errors
+/// [`Usage`] names the word that is wrong.
+pub(crate) fn parse(text: &str) -> Result<EnvFilter, Usage> {
+    let refused = |why: String| Usage(format!("[log] filter `{text}`: {why}"));
+    text.split(',').map(str::trim).try_for_each(check_word).map_err(refused)?;
+    let directives: Vec<String> = text.split(',').map(str::trim).map(at_most_debug).collect();
+    EnvFilter::try_new(directives.join(",")).map_err(|error| refused(error.to_string()))
+}
+
+/// Lowers a directive that asks for `trace` to `debug`. Releases have no lines of the level `trace`, and the library
+/// would print a warning about the features that it was compiled with.
+fn at_most_debug(directive: &str) -> String {
+    let level_of = |text: &str| text.parse::<LevelFilter>().ok();
+    match directive.rsplit_once('=').filter(|(_, level)| !level.contains(']')) {
+        Some((target, level)) if level.is_empty() || level_of(level) == Some(LevelFilter::TRACE) => {
+            format!("{target}=debug")
+        }
+        None if level_of(directive) == Some(LevelFilter::TRACE) => "debug".to_owned(),
+        // A module without a level has all levels.
+        None if level_of(directive).is_none() => format!("{directive}=debug"),
+        _ => directive.to_owned(),
+    }
+}
+
+fn check_word(word: &str) -> Result<(), String> {
+    // The rest has a syntax of its own, of which a wrong level is an error.
+    let is_plain = !word.is_empty() && word.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(&byte));
+    let small = word.to_ascii_lowercase();
+    let is_level = LEVELS.contains(&small.as_str()) || small.parse::<u8>().is_ok_and(|number| number <= 5);
+    if !is_plain || is_level {
+        return Ok(());
+    }
+    if let Some((_, level)) = LOOKALIKES.iter().find(|(lookalike, _)| *lookalike == small) {
+        return Err(format!("there is no level {word}: {level}"));
+    }
+    // Any other word names a module, of this program or of a library.
+    if LEVELS.iter().any(|level| slips(&small, level) == 1) || small.parse::<u64>().is_ok() {
+        return Err(format!("there is no level {word}: {}; of one module, `{word}=debug`", LEVELS.join(", ")));
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_level_trace_is_the_same_as_debug() {
+        for text in ["trace", "TRACE", "5", "info,h2=trace", "h2=", "info,consensus", "[span{id=1}]", "[span]=trace"] {
+            let filter = parse(text).unwrap().to_string();
+            assert!(filter.contains("debug") && !filter.contains("trace"), "{text}: {filter}");
+        }
+        assert_eq!(parse("warn,net=info").unwrap().max_level_hint(), Some(LevelFilter::INFO));
+    }
+
+    #[test]
+    fn a_word_that_is_no_level_is_refused_with_the_right_one() {
+        for text in [
+            "info",
+            "WARN",
+            "off",
+            "0",
+            "info,openraft=error",
+            "consensus",
+            "hyper",
+            "h2,info",
+            "service::door",
+            "[span]=debug",
+            "",
+        ] {
+            parse(text).unwrap_or_else(|error| panic!("{text}: {error}"));
+        }
+        for (text, why) in [
+            ("warning", "there is no level warning: warn"),
+            ("Verbose", "there is no level Verbose: debug"),
+            ("info,critical", "there is no level critical: error"),
+            ("inof", "there is no level inof: off, error, warn, info, debug, trace"),
+            ("7", "there is no level 7"),
+            ("info,,==", "[log] filter `info,,==`"),
+            ("info,consensus=warning", "[log] filter"),
+        ] {
+            let refused = parse(text).expect_err(text).to_string();
+            assert!(refused.contains(why), "{refused}");
+        }
+    }
+}

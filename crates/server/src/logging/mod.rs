@@ -1,0 +1,32 @@
+//! The node's log: its filter and its output format.
+
+pub(crate) mod filter;
+
+use std::io;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use tracing::{Metadata, Subscriber};
+use tracing_subscriber::filter::dynamic_filter_fn;
+use tracing_subscriber::layer::Context as LogContext;
+use tracing_subscriber::prelude::*;
+use tracing_subscriber::{EnvFilter, Layer};
+
+use crate::config::LogFormat;
+
+/// True once the node has stopped Raft, as it does at its ordinary end.
+pub(crate) static RAFT_IS_STOPPED: AtomicBool = AtomicBool::new(false);
+
+pub(crate) fn log_to_stderr(format: LogFormat, filter: EnvFilter) {
+    let lines = tracing_subscriber::fmt().with_env_filter(filter).with_writer(io::stderr);
+    match format {
+        LogFormat::Text => lines.with_ansi(false).finish().with(until_raft_stops()).init(),
+        LogFormat::Json => lines.json().finish().with(until_raft_stops()).init(),
+    }
+}
+
+/// Drops the log lines of Raft after its end: it calls every later question an error.
+fn until_raft_stops<S: Subscriber>() -> impl Layer<S> {
+    dynamic_filter_fn(|event: &Metadata<'_>, _: &LogContext<'_, S>| {
+        !RAFT_IS_STOPPED.load(Ordering::Relaxed) || !event.target().starts_with("openraft")
+    })
+}

@@ -1,0 +1,237 @@
+//! Figures that are read from the parts of a node when they are asked for.
+
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock};
+
+use audit::{NodeTrail, Trail, TrailFigures};
+use consensus::{Clock, Replica, Role};
+use key_service::Barrier;
+use key_service::memory::{self, MemoryStatus};
+use net::ListenerStats;
+use service::{BackupStatus, Counts, RotationCounts, Service, TermKeeper, TermsHealth};
+use types::Timestamp;
+
+use super::Sheet;
+use crate::audit::sinks::Progress;
+use crate::clock::SystemClock;
+use crate::tls::expiry::Certificates;
+
+/// The parts of a node that is not sealed.
+pub(crate) struct Sources {
+    pub(crate) service: Service,
+    pub(crate) counts: Arc<Counts>,
+    pub(crate) barrier: Arc<Barrier>,
+    pub(crate) keeper: Arc<dyn TermKeeper>,
+    pub(crate) terms_health: Arc<TermsHealth>,
+    pub(crate) certificates: Arc<Certificates>,
+    pub(crate) trail: Arc<NodeTrail>,
+    pub(crate) sinks: Vec<Arc<Progress>>,
+    pub(crate) data_dir: PathBuf,
+    /// Counters of the client port; absent until it serves.
+    pub(crate) clients: OnceLock<Arc<ListenerStats>>,
+}
+
+impl Sources {
+    /// Reads all figures. It blocks.
+    pub(super) fn sheet(&self) -> Sheet {
+        let (sheet, now, replica) = (basics(false), SystemClock.now(), self.service.replica());
+        let state = &replica.local_state().state;
+        sheet.gauge("secrets", "Secrets, those scheduled for deletion too.", state.secret_count() as f64);
+        sheet.gauge("level", "The level of the cluster's data.", state.level().0.into());
+        self.counts.figures().into_iter().for_each(|figures| sheet.register(Ok(figures)));
+        self.certificates.show_in(&sheet);
+        raft(&sheet, replica);
+        peers(&sheet, replica);
+        disk(&sheet, &self.data_dir);
+        rotations(&sheet, self.service.rotation_counts());
+        let created = self.keeper.terms(state.keyring().map(Arc::as_ref)).ok().and_then(|terms| terms.created);
+        terms(&sheet, &self.barrier, created, now, self.terms_health.is_overdue());
+        let lag = |sink: &Arc<Progress>| (sink.sink, sink.lag(&self.trail) as f64);
+        audit_trail(&sheet, self.trail.figures(), self.trail.ready().is_ok(), self.sinks.iter().map(lag));
+        sink_losses(&sheet, &self.sinks);
+        if let Some(stats) = self.clients.get() {
+            clients(&sheet, stats);
+        }
+        if let Some(status) = self.service.backup_status() {
+            backups(&sheet, &status, now);
+        }
+        sheet
+    }
+}
+
+/// The figures that a sealed node has too.
+pub(super) fn basics(is_sealed: bool) -> Sheet {
+    let (sheet, MemoryStatus { locked_bytes, unlocked_bytes, .. }) = (Sheet::new(), memory::status());
+    sheet.gauges("build_info", "Always 1; the label names the release.", "version", [(version::VERSION, 1.0)]);
+    sheet.flag("sealed", "Whether the node waits to be unsealed.", is_sealed);
+    sheet.gauge("key_memory_locked_bytes", "Pages that hold keys and cannot be swapped out.", locked_bytes as f64);
+    let help = "Pages that hold keys and that the system refused to lock.";
+    sheet.gauge("key_memory_unlocked_bytes", help, unlocked_bytes as f64);
+    sheet
+}
+
+fn raft(sheet: &Sheet, replica: &Replica) {
+    let status = replica.status();
+    sheet.flag("raft_leader", "Whether this node leads.", status.role == Role::Leader);
+    sheet.flag("raft_quorum", "Whether this node finds a leader that a quorum follows.", status.quorum);
+    for (name, help, value) in [
+        ("raft_term", "The term of Raft, which rises with each election.", status.term),
+        ("raft_last_index", "The last entry in the log of this node.", status.last_log),
+        ("raft_committed_index", "The last entry that this node knows to be committed.", status.committed),
+        ("raft_applied_index", "The last entry in the state of this node.", status.applied),
+        ("raft_checkpoint_index", "The last entry in the checkpoint of this node.", status.checkpoint),
+    ] {
+        sheet.gauge(name, help, value as f64);
+    }
+    sheet.gauge("raft_members", "Members of the cluster, learners too.", replica.members().len() as f64);
+    let help = "Members whose state was another one than this node's at the last comparison.";
+    sheet.gauge("raft_differing_members", help, replica.differing_members().len() as f64);
+}
+
+fn peers(sheet: &Sheet, replica: &Replica) {
+    let links = replica.links();
+    let up = links.iter().map(|(id, link)| (id, u8::from(link.is_some()).into()));
+    sheet.gauges("peer_up", "Whether another voter answers this node.", "peer", up);
+    let answering = || links.iter().filter_map(|(id, link)| Some((id, (*link)?)));
+    let round_trips = answering().map(|(id, link)| (id, link.round_trip.as_secs_f64()));
+    sheet.gauges("peer_round_trip_seconds", "Time of the last question to another voter.", "peer", round_trips);
+    let offsets = answering().map(|(id, link)| (id, link.clock_ahead_ms as f64 / 1e3));
+    sheet.gauges("peer_clock_offset_seconds", "Lead of another voter's clock over this node's.", "peer", offsets);
+}
+
+fn disk(sheet: &Sheet, data_dir: &Path) {
+    let Ok(space) = rustix::fs::statvfs(data_dir) else { return };
+    let bytes = |blocks: u64| blocks.saturating_mul(space.f_frsize) as f64;
+    sheet.gauge("disk_free_bytes", "Free space on the file system of the data directory.", bytes(space.f_bavail));
+    sheet.gauge("disk_size_bytes", "Size of the file system of the data directory.", bytes(space.f_blocks));
+}
+
+fn clients(sheet: &Sheet, stats: &ListenerStats) {
+    sheet.gauge("client_connections", "Open connections of clients.", stats.connections() as f64);
+    let help = "Connections of clients that were refused because there were too many.";
+    sheet.counter("client_connections_refused_total", help, stats.refused());
+    let help = "Connections of clients whose certificate had ended or names nobody.";
+    sheet.counter("client_certificates_refused_total", help, stats.refused_certificates());
+}
+
+/// The scheduled backups, which every node knows.
+fn backups(sheet: &Sheet, status: &BackupStatus, now: Timestamp) {
+    if let Some(last) = &status.last {
+        sheet.gauge("backup_age_seconds", "Age of the last scheduled backup.", now.since(last.at).as_secs() as f64);
+        sheet.gauge("backup_bytes", "Bytes of the last scheduled backup.", last.bytes as f64);
+    }
+    sheet.gauge("backup_kept", "Scheduled backups that are kept.", status.kept as f64);
+    sheet.flag("backup_failed", "Whether the last attempt at a scheduled backup has failed.", status.failure.is_some());
+    sheet.flag("backup_overdue", "Whether two scheduled backups that were due are missing.", status.overdue);
+}
+
+fn terms(sheet: &Sheet, barrier: &Barrier, created: Option<Timestamp>, now: Timestamp, is_overdue: bool) {
+    sheet.gauge("barrier_term", "The barrier term that new records are sealed under.", barrier.active_term().into());
+    sheet.gauge("barrier_terms", "Barrier terms that records can be opened with.", barrier.terms().len() as f64);
+    if let Some(created) = created {
+        sheet.gauge("barrier_term_age_seconds", "Age of the newest barrier term.", now.since(created).as_secs() as f64);
+    }
+    let help = "Records that this node has sealed under the term, counted ahead over restarts.";
+    sheet.gauge("barrier_term_records", help, barrier.sealed_by_active_term() as f64);
+    let help = "Whether this node leads and could not begin a new barrier term that is due.";
+    sheet.flag("barrier_term_overdue", help, is_overdue);
+}
+
+/// The rotations that the node has carried out as the leader, since it was started.
+fn rotations(sheet: &Sheet, counts: RotationCounts) {
+    let RotationCounts { succeeded, failed, abandoned, under_way } = counts;
+    sheet.gauge("rotations_under_way", "Rotations of secrets that this node is at.", under_way as f64);
+    let ended = [("succeeded", succeeded), ("failed", failed), ("abandoned", abandoned)];
+    sheet.counters("rotation_total", "Rotations of secrets that have ended while this node led.", "result", &ended);
+}
+
+/// The audit trail of the node, with the records that each sink has not taken yet.
+fn audit_trail(sheet: &Sheet, figures: TrailFigures, is_ready: bool, lags: impl Iterator<Item = (&'static str, f64)>) {
+    let TrailFigures { written, waiting, disk_bytes, evicted } = figures;
+    sheet.flag("audit_ready", "Whether the audit trail takes records.", is_ready);
+    sheet.counter("audit_records_total", "Audit records that this node has written since its start.", written);
+    sheet.gauge("audit_waiting", "Audit records that wait for the disk.", waiting as f64);
+    sheet.gauge("audit_disk_bytes", "Bytes of the files of the audit trail.", disk_bytes as f64);
+    let help = "Audit records that were evicted for lack of space and would otherwise still be kept.";
+    sheet.gauge("audit_evicted_records", help, evicted as f64);
+    sheet.gauges("audit_sink_lag_records", "Audit records that a sink has not taken yet.", "sink", lags);
+}
+
+/// Shows the records that sinks did not deliver in full.
+fn sink_losses(sheet: &Sheet, sinks: &[Arc<Progress>]) {
+    let each = |count: fn(&Progress) -> u64| sinks.iter().map(|sink| (sink.sink, count(sink))).collect::<Vec<_>>();
+    let help = "Audit records that the receiver rejected permanently, or that left the trail before they were sent.";
+    sheet.counters("audit_sink_skipped_records_total", help, "sink", &each(Progress::skipped));
+    let help = "Audit records that were sent without their largest fields.";
+    sheet.counters("audit_sink_shortened_records_total", help, "sink", &each(Progress::shortened));
+}
+
+#[cfg(test)]
+mod tests {
+    use types::ClusterId;
+
+    use super::*;
+
+    /// The text of some figures, which must have these lines.
+    fn shown(show: impl FnOnce(&Sheet), beginning: &str, lines: &[&str]) -> String {
+        let sheet = Sheet::new();
+        show(&sheet);
+        let text = sheet.text();
+        for line in lines {
+            assert!(text.contains(&format!("\nconclave_{beginning}{line}\n")), "{line}: {text}");
+        }
+        text
+    }
+
+    #[test]
+    fn a_sealed_node_says_so() {
+        assert!(basics(true).text().contains("\nconclave_sealed 1\n"));
+        assert!(basics(false).text().contains("\nconclave_sealed 0\n"));
+    }
+
+    #[test]
+    fn rotations_are_counted_by_how_they_ended() {
+        let counts = RotationCounts { succeeded: 5, failed: 1, abandoned: 2, under_way: 3 };
+        let lines = ["s_under_way 3", "_total{result=\"succeeded\"} 5", "_total{result=\"abandoned\"} 2"];
+        shown(|sheet| rotations(sheet, counts), "rotation", &lines);
+    }
+
+    #[test]
+    fn the_audit_trail_shows_what_waits() {
+        let figures = TrailFigures { written: 9, waiting: 2, disk_bytes: 512, evicted: 3 };
+        let lines = [
+            "ready 0",
+            "records_total 9",
+            "waiting 2",
+            "disk_bytes 512",
+            "evicted_records 3",
+            "sink_lag_records{sink=\"syslog\"} 7",
+        ];
+        shown(
+            |sheet| audit_trail(sheet, figures, false, [("file", 0.0), ("syslog", 7.0)].into_iter()),
+            "audit_",
+            &lines,
+        );
+        let without_sinks =
+            shown(|sheet| audit_trail(sheet, figures, true, std::iter::empty()), "audit_", &["ready 1"]);
+        assert!(!without_sinks.contains("sink"));
+    }
+
+    #[test]
+    fn backups_that_are_missing_show() {
+        let missing = BackupStatus { last: None, failure: Some("no".into()), overdue: true, kept: 3 };
+        let show = |sheet: &Sheet| backups(sheet, &missing, Timestamp::from_millis(9));
+        let text = shown(show, "backup_", &["kept 3", "failed 1", "overdue 1"]);
+        assert!(!text.contains("age") && !text.contains("bytes"));
+    }
+
+    #[test]
+    fn an_old_term_and_a_rotation_that_failed_show() {
+        let barrier = Barrier::ephemeral(ClusterId([7; 16]));
+        barrier.count_from(1, 9);
+        let at = Timestamp::from_millis;
+        let lines = ["term 1", "terms 1", "term_age_seconds 7", "term_records 9", "term_overdue 1"];
+        shown(|sheet| terms(sheet, &barrier, Some(at(1_000)), at(8_500), true), "barrier_", &lines);
+        assert!(!shown(|sheet| terms(sheet, &barrier, None, at(0), false), "", &[]).contains("age_seconds"));
+    }
+}

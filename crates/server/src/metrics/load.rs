@@ -1,0 +1,39 @@
+//! The samples of a node's load, which the console draws.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use service::{LoadSample, Totals, UseCases};
+
+use super::Metrics;
+
+const EVERY: Duration = Duration::from_secs(10);
+
+/// Notes the load every 10 seconds, as long as the process runs.
+pub(crate) async fn note(metrics: Arc<Metrics>) {
+    let (service, counts) = (&metrics.sources.service, &metrics.sources.counts);
+    let read = || (Instant::now(), counts.totals(), service.replica().local_state().applied_index);
+    let mut before: (Instant, Totals, u64) = read();
+    loop {
+        tokio::time::sleep(EVERY).await;
+        let now = read();
+        let ((then, old, old_index), (at, new, index)) = (before, now);
+        let per_second = |count: u64| count as f64 / (at - then).as_secs_f64();
+        let mean_ms = |(count, sum): (u64, f64), (old_count, old_sum): (u64, f64)| {
+            1e3 * (sum - old_sum) / count.saturating_sub(old_count).max(1) as f64
+        };
+        let data_dir = metrics.sources.data_dir.clone();
+        let space = tokio::task::spawn_blocking(move || rustix::fs::statvfs(data_dir).ok()).await.ok().flatten();
+        service.note_load(LoadSample {
+            time: service.now(),
+            requests: per_second(new.requests.0.saturating_sub(old.requests.0)),
+            refusals: per_second(new.refusals.saturating_sub(old.refusals)),
+            request_ms: mean_ms(new.requests, old.requests),
+            log_entries: per_second(index.saturating_sub(old_index)),
+            sync_ms: mean_ms(new.syncs, old.syncs),
+            disk_percent: space
+                .map_or(0.0, |space| 100.0 * (1.0 - space.f_bavail as f64 / space.f_blocks.max(1) as f64)),
+        });
+        before = now;
+    }
+}

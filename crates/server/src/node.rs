@@ -1,0 +1,373 @@
+//! `conclave server`: one node, put together.
+//!
+//! The order is the contract. The configuration is validated first (see `startup::validation`). Sockets are bound next, so that a
+//! second server fails at once. Then the keyring is unsealed, the replica opens log and state, and both ports listen.
+//! So every client that can connect reaches a node that serves or says why it does not: a node that waits for a quorum
+//! answers that it cannot serve, and a node that is sealed says so (see [`sealed`]).
+//!
+//! A node that is told to seal itself stops in the order of every stop, and then replaces its program by a new one with
+//! the same process id. To overwrite the keys that we know of would leave the copies that libraries have made; so the
+//! system takes back the whole memory. A file in the data directory says that an operator has sealed the node.
+
+use std::os::unix::process::CommandExt;
+use std::process::Command;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, SystemTime};
+
+use anyhow::Context;
+use consensus::{KnownPeers, Member, Patience, PeerTrust, Replica, ReplicaConfig};
+use key_service::Barrier;
+use net::tls::PeerDialer;
+use service::{Counts, Service};
+use tokio::sync::Mutex;
+use tokio_util::sync::CancellationToken;
+use version::VERSION;
+
+use crate::audit::trail::{self, OfPeers};
+use crate::clock::SystemClock;
+use crate::config::Config;
+use crate::hardening;
+use crate::health::Readiness;
+use crate::listeners::console::ConsolePort;
+use crate::listeners::non_member::Unjoined;
+use crate::listeners::{
+    CLIENT_PORT, PEER_PORT, Port, bind, client, client_limits, serve_peers_on, stop_serving, unavailable,
+};
+use crate::logging::{RAFT_IS_STOPPED, filter, log_to_stderr};
+use crate::metrics::{self, Metrics, OwnPort, Sources};
+use crate::options::Options;
+use crate::runtime;
+use crate::seal::keyring::Custody;
+use crate::seal::term_usage::{self, TermCount};
+use crate::seal::{known_peers, root_certificates, sealed};
+use crate::signals::Signals;
+use crate::startup::check::CheckReport;
+use crate::startup::validation::{Prepared, Services};
+use crate::startup::{ballast, bootstrap, check, diagnosis};
+use crate::tls::Tls;
+use crate::tls::renewal::{self, Keeper};
+
+/// Time that a node which is told to seal itself gives to answers on their way, and then to a checkpoint.
+const SEAL_PATIENCE: Duration = Duration::from_secs(1);
+
+/// Time that a node which stops gives to the last records of its audit trail.
+const TRAIL_PATIENCE: Duration = Duration::from_secs(5);
+
+/// The result of a successful [`run`].
+#[derive(Debug)]
+pub enum Outcome {
+    /// The node ran, and a signal stopped it.
+    Stopped,
+    /// [`Options::check`] was set, and the node can start.
+    Checked(CheckReport),
+}
+
+/// Runs a node until a signal or a fatal error ends it.
+///
+/// # Errors
+/// A configuration that is wrong, what kept the node from starting, or what ended it.
+pub fn run(args: &Options) -> anyhow::Result<Outcome> {
+    let config = Config::load(&args.config)?;
+    let filter = filter::parse(&config.log.filter)?;
+    if !args.check {
+        log_to_stderr(config.log.format, filter);
+    }
+    let prepared = Prepared::load(config, args)?;
+    let runtime = runtime::build(prepared.config.node.worker_threads)?;
+    if args.check {
+        return runtime.block_on(Box::pin(check::run(prepared, args.levels))).map(Outcome::Checked);
+    }
+    let Prepared { config, keeper, services, defects, warnings } = prepared;
+    hardening::log_refusals();
+    warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
+    defects.iter().for_each(|defect| tracing::error!("the node starts with a setting that cannot work: {defect:#}"));
+    match runtime.block_on(Box::pin(serve(config, keeper, services, args)))? {
+        End::Stopped => Ok(Outcome::Stopped),
+        End::AtItsStart => {
+            // A large state may still be read, in vain.
+            runtime.shutdown_background();
+            Ok(Outcome::Stopped)
+        }
+        End::Sealed => Err(begin_anew()),
+    }
+}
+
+/// The end of a node's work.
+enum End {
+    Stopped,
+    /// A signal came before the node served.
+    AtItsStart,
+    /// The node goes on as a sealed one.
+    Sealed,
+}
+
+/// Replaces this program by a new one with the same arguments and the same process id. The system gives its memory
+/// back, with every copy of a key that libraries may have left in it. Comes back only with the reason why it could not.
+fn begin_anew() -> anyhow::Error {
+    let mut arguments = std::env::args_os();
+    let mut command = Command::new("/proc/self/exe");
+    if let Some(name) = arguments.next() {
+        command.arg0(name);
+    }
+    // `--rejoin` is for one start.
+    command.args(arguments.filter(|argument| argument != "--rejoin"));
+    anyhow::Error::new(command.exec()).context("the node is sealed and ends, since it could not be started anew")
+}
+
+/// The parts of a node that can begin to serve.
+struct Opened {
+    client_port: Port,
+    peer_port: Port,
+    metrics_port: OwnPort,
+    console: Option<ConsolePort>,
+    tls: Tls,
+    keeper: Arc<Mutex<Keeper>>,
+    barrier: Arc<Barrier>,
+    term_count: Arc<TermCount>,
+    custody: Arc<Custody>,
+    replica: Replica,
+}
+
+/// Unseals the node and opens what it has; `None` when a signal has come meanwhile.
+async fn open(
+    config: &Arc<Config>,
+    keeper: Keeper,
+    args: &Options,
+    signals: &Signals,
+) -> anyhow::Result<Option<Opened>> {
+    let mut client_port = Port::Bound(bind(config.client.listen).context(CLIENT_PORT)?);
+    let mut peer_port = Port::Bound(bind(config.peer.listen).context(PEER_PORT)?);
+    tokio::spawn(keeper.certificates().clone().watch());
+    let (tls, keeper) = (keeper.tls().clone(), keeper.work()?);
+    let metrics_port = OwnPort::begin(config.metrics.listen, &tls.client)?;
+    let console = ConsolePort::begin(config, &tls)?;
+    let attempt = tokio::select! {
+        attempt = sealed::first_attempt(config) => attempt?,
+        () = signals.come() => return Ok(None),
+    };
+    let barrier = match attempt {
+        Ok(barrier) => barrier,
+        Err(why) => {
+            client_port = client_port.listen().context(CLIENT_PORT)?;
+            peer_port = peer_port.listen().context(PEER_PORT)?;
+            match sealed::wait(config, &tls, (&client_port, &peer_port), why, signals).await? {
+                Some(barrier) => barrier,
+                None => return Ok(None),
+            }
+        }
+    };
+    let barrier = Arc::new(barrier);
+    files::remove_leftovers(&config.node.data_dir);
+    if args.rejoin {
+        set_aside(config, &tls.dialer)?;
+    }
+    ballast::give_up(&config.node.data_dir);
+    let term_count =
+        TermCount::resume(&config.node.data_dir, barrier.clone()).context("the count of the barrier term")?;
+    let term_count = Arc::new(term_count);
+    let custody = Arc::new(Custody::new(config, barrier.clone(), term_count.clone()));
+    let replica_config = ReplicaConfig {
+        cluster: config.cluster.id,
+        node: config.node.id,
+        data_dir: config.node.data_dir.clone(),
+        dial: config.peer.dial.clone(),
+        timing: config.raft.timing(),
+        patience: Patience::default(),
+        barrier: barrier.clone(),
+        dialer: tls.dialer.clone(),
+        clock: Arc::new(SystemClock),
+        custody: custody.clone(),
+        version: VERSION,
+        levels: args.levels,
+    };
+    let replica = tokio::select! {
+        replica = Box::pin(Replica::start(replica_config, config.storage.tuning())) => replica,
+        () = signals.come() => return Ok(None),
+    };
+    let replica =
+        replica.map_err(|error| diagnosis::not_started(error, &config.node.data_dir, &config.keys.keyring))?;
+    Ok(Some(Opened {
+        client_port,
+        peer_port,
+        metrics_port,
+        console,
+        tls,
+        keeper,
+        barrier,
+        term_count,
+        custody,
+        replica,
+    }))
+}
+
+async fn serve(config: Arc<Config>, keeper: Keeper, services: Services, args: &Options) -> anyhow::Result<End> {
+    let signals = Signals::listen()?;
+    let Services { sinks, key_sources, rotation, monitoring, other_ports } = services;
+    let Some(opened) = Box::pin(open(&config, keeper, args, &signals)).await? else { return Ok(End::AtItsStart) };
+    let Opened { client_port, peer_port, metrics_port, console, tls, keeper, barrier, term_count, custody, replica } =
+        opened;
+    let certificates = keeper.lock().await.unseal(&replica, SystemTime::now());
+    tokio::spawn(renewal::heed(keeper, replica.access_changes()));
+    let (counts, clock) = (Arc::new(Counts::begin()?), Arc::new(SystemClock));
+    let (regions, limits) = (config.cluster.regions.clone(), config.limits.service());
+    let reads = config.reads.relaxed();
+    let trail = trail::open(&config, barrier.clone()).await.context("the audit trail")?;
+    trail::write_beginnings(&replica, &trail);
+    custody.look_after(trail.clone());
+    replica.show_trail(Arc::new(OfPeers { trail: trail.clone(), durable: config.audit.durable }));
+    tokio::spawn(trail::keep_copies(replica.clone(), trail.clone()));
+    tokio::spawn(trail::keep_anchors(replica.clone(), trail.clone()));
+    let sinks = sinks.start(&config.node.data_dir, &trail)?;
+    let shared = trail.clone();
+    let service = Service::new(
+        replica.clone(),
+        barrier.clone(),
+        custody.clone(),
+        regions,
+        clock,
+        counts.clone(),
+        limits,
+        reads,
+        shared,
+    );
+    trail.heed(service.requests_under_way());
+    custody.tell_transfers(service.record_of_terms());
+
+    service.fetch_keys_from(key_sources, other_ports.clone());
+    service.keep_backups(other_ports);
+    service.rotate(rotation);
+    service.monitor(monitoring, sinks.max_lag(&trail));
+    let terms_health = service.keep_terms(custody.clone(), config.keys.term_bounds(), config.keys.term_grace());
+    let metrics = Metrics::new(Sources {
+        service: service.clone(),
+        counts,
+        barrier: barrier.clone(),
+        keeper: custody.clone(),
+        terms_health,
+        certificates: certificates.clone(),
+        trail: trail.clone(),
+        sinks: sinks.progress(),
+        data_dir: config.node.data_dir.clone(),
+        clients: OnceLock::new(),
+    });
+    metrics_port.show(&metrics);
+    tokio::spawn(metrics::load::note(metrics.clone()));
+    if let Some(console) = console {
+        console.open(&service);
+    }
+    let unjoined = Arc::new(Unjoined::new(&config, &replica));
+
+    let [stopping, stop_clients, stop_peers] = std::array::from_fn(|_| CancellationToken::new());
+    let peer_service = replica.peer_service();
+    let peer_app = peer_service.clone().into_routes().into_axum_router();
+    let peer_listener = peer_port.into_listener().context(PEER_PORT)?;
+    let peers = serve_peers_on(peer_listener, tls.peer, peer_app, peer_service, &stop_peers);
+    let retired = CancellationToken::new();
+    tokio::spawn(unavailable::retire(replica.clone(), retired.clone()));
+    let clients = net::serve_until_retired(
+        client_port.into_listener().context(CLIENT_PORT)?,
+        &tls.client,
+        client::app(&service, Readiness::start(&service, &trail, &stopping), &stopping, &metrics, &unjoined),
+        client_limits(),
+        stop_clients.clone(),
+        retired,
+    );
+    metrics.sources.clients.get_or_init(|| clients.stats().clone());
+    certificates.count_clients(clients.stats());
+    tracing::info!(node = %config.node.id, cluster = %config.cluster.id, client = %config.client.listen,
+        peer = %config.peer.listen, version = VERSION, "the node listens");
+    if let Some(advice) = unjoined.advice() {
+        tracing::warn!("{advice}");
+    }
+
+    let member =
+        Member { peer_address: config.peer.advertise.clone(), client_address: config.client.advertise.clone() };
+    tokio::spawn(term_count.keep(replica.clone()));
+    let data_dir = config.node.data_dir.clone();
+    tokio::task::spawn_blocking(move || ballast::keep(&data_dir));
+    let (cluster, keyring) = (config.cluster.id, config.keys.keyring.clone());
+    tokio::spawn(root_certificates::keep(replica.access_changes(), keyring.clone(), cluster));
+    let started = bootstrap::run(&replica, &barrier, config.cluster.bootstrap_file.as_deref(), member);
+    tokio::spawn(known_peers::keep(replica.clone(), config.node.data_dir.clone()));
+    let ended = tokio::select! {
+        () = signals.come() => Ok(End::Stopped),
+        () = custody.sealing() => Ok(End::Sealed),
+        failure = replica.failed() => Err(anyhow::anyhow!("the node has failed: {failure}")),
+        condemned = replica.condemned() => Err(condemned.into()),
+        failure = never_unless_failed(started) => Err(failure),
+    };
+    if matches!(ended, Ok(End::Sealed)) {
+        service.record_seal();
+    }
+    // In this order: requests under way are served by the next leader; they need the replica, and the streams of
+    // peers end with it.
+    stopping.cancel();
+    // The other nodes are sealed too, so no node could lead.
+    if matches!(ended, Ok(End::Stopped)) {
+        replica.resign().await;
+    }
+    let patience = if matches!(ended, Ok(End::Sealed)) { SEAL_PATIENCE } else { Duration::MAX };
+    if tokio::time::timeout(patience, stop_serving(&stop_clients, clients)).await.is_err() {
+        tracing::warn!("the node is sealed before its connections have ended");
+    }
+    let settled = trail::settle_notes(trail.clone(), config.audit.durable);
+    if tokio::time::timeout(patience.min(TRAIL_PATIENCE), settled).await.is_err() {
+        tracing::warn!("the node stops before it has written down the requests that it holds for its peers");
+    }
+    // Acknowledged writes are durable. A checkpoint that is cut off here is like one that a crash cuts off, and a seal
+    // must not wait for a disk.
+    RAFT_IS_STOPPED.store(true, Ordering::Relaxed);
+    if tokio::time::timeout(patience, replica.stop()).await.is_err() {
+        tracing::warn!("the node is sealed before its checkpoint is written");
+    }
+    stop_serving(&stop_peers, peers).await;
+    // Requests wait for the records of changes and of values, and for no others.
+    match tokio::time::timeout(patience.min(TRAIL_PATIENCE), trail.flush().durable()).await {
+        Ok(Ok(())) => {}
+        Ok(Err(reason)) => tracing::warn!(%reason, "the last records of the audit trail are lost"),
+        Err(_) => tracing::warn!("the node stops before its last audit records are on the disk"),
+    }
+    if tokio::time::timeout(patience.min(TRAIL_PATIENCE), sinks.drain()).await.is_err() {
+        tracing::warn!("an audit sink has not confirmed the last records; the next start sends them again");
+    }
+    // The next start may be that of a sealed node, which has nothing else to know root by.
+    if let Err(error) = root_certificates::note(&keyring, cluster, &replica.local_state()) {
+        tracing::warn!(error = format!("{error:#}"), "the certificates of root cannot be written down");
+    }
+    // The log notes a little late what is committed. After a long rest, this alone may tell the keys of the others.
+    known_peers::note(&replica, &config.node.data_dir, KnownPeers::default());
+    tracing::info!("the node has stopped");
+    match ended {
+        // A signal that comes while the node seals itself asks for its end, not for a new beginning.
+        Ok(End::Sealed) if signals.have_come().await => Ok(End::Stopped),
+        ended => ended,
+    }
+}
+
+async fn never_unless_failed(work: impl Future<Output = anyhow::Result<()>>) -> anyhow::Error {
+    match work.await {
+        Ok(()) => std::future::pending().await,
+        Err(error) => error,
+    }
+}
+
+/// Makes the data directory one for a new node.
+fn set_aside(config: &Config, dialer: &PeerDialer) -> anyhow::Result<()> {
+    let stamp = jiff::Timestamp::now().strftime("%Y%m%dT%H%M%SZ").to_string();
+    let aside =
+        consensus::set_aside(&config.node.data_dir, config.node.id, &stamp).context("the node cannot rejoin")?;
+    // The cluster may have got another authority of nodes since the node before was in it. The files of the new one
+    // have that, and count as long as nothing else is known.
+    known_peers::forget(&config.node.data_dir)?;
+    PeerTrust::default().give(dialer)?;
+    match aside {
+        Some(aside) => {
+            term_usage::forget(&config.node.data_dir)?;
+            tracing::warn!(aside = %aside.display(), node = %config.node.id, "what the node before had is set aside; \
+                this one waits to be added with `conclave cluster add-node`");
+        }
+        None => tracing::info!("there is nothing to set aside"),
+    }
+    Ok(())
+}

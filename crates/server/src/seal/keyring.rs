@@ -1,0 +1,623 @@
+//! The key custody of a node that is not sealed: its keyring file, its barrier, and the way into the seal.
+//!
+//! The revision of a keyring is noted before the file is replaced, for the old file and for the new one. So after a
+//! crash the node knows whichever is there, and a log that is applied again puts no older keyring back.
+
+use std::io;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+
+use audit::NodeTrail;
+use files::Access;
+use jiff::Timestamp as Moment;
+use key_service::{
+    Barrier, ChangeError, Keyring, Passphrase, ProviderName, RootKeyProvider, Shamir, UnsealError, VerifyError,
+    passphrase_cost,
+};
+use serde::{Deserialize, Serialize};
+use service::{
+    ChangedTerms, Given, KeyCustody, KeyringChange, NewProvider, PreparedKeyring, ProviderFacts, ProviderId,
+    ProviderReport, SealStatus, TermKeeper, Terms,
+};
+use tokio_util::sync::CancellationToken;
+use types::report::with_causes;
+use types::{ClusterId, NodeId, Timestamp, limits};
+use zeroize::Zeroizing;
+
+use super::providers::{self, AtHand};
+use super::term_usage::TermCount;
+use super::transfer_log::Transfers;
+use crate::config::{Config, Keys};
+
+/// The file that keeps the node sealed until an operator unseals it.
+const MARKER: &str = "sealed";
+/// Bytes of a keyring that new terms leave to new providers.
+const ROOM_FOR_PROVIDERS: usize = 16 << 10;
+
+/// Bytes of the note beside a keyring that are read.
+const MAX_NOTE_BYTES: u64 = 4 << 10;
+
+/// The path of a node's marker.
+pub(crate) fn marker(data_dir: &Path) -> PathBuf {
+    data_dir.join(MARKER)
+}
+
+/// Marks a node durably as sealed by an operator. A marked node does not try its providers by itself.
+pub(crate) fn mark(data_dir: &Path) -> io::Result<()> {
+    files::replace(&marker(data_dir), Access::Private, b"sealed by an operator\n").map_err(io::Error::other)
+}
+
+/// Takes note of a member that is given the terms, and its address.
+type TermsWitness = Box<dyn Fn(NodeId, SocketAddr) + Send + Sync>;
+
+/// The custody of this node.
+pub(crate) struct Custody {
+    cluster: ClusterId,
+    keys: Keys,
+    data_dir: PathBuf,
+    barrier: Arc<Barrier>,
+    term_count: Arc<TermCount>,
+    transfers: Transfers,
+    /// Held while the file is compared and replaced.
+    file: Mutex<()>,
+    sealing: CancellationToken,
+    /// The audit trail, once it is open: its files need a barrier term too.
+    trail: OnceLock<Arc<NodeTrail>>,
+    /// Writes transfers into the audit trail, once there is a service.
+    terms_witness: OnceLock<TermsWitness>,
+}
+
+impl Custody {
+    pub(crate) fn new(config: &Config, barrier: Arc<Barrier>, term_count: Arc<TermCount>) -> Self {
+        Self {
+            cluster: config.cluster.id,
+            keys: config.keys.clone(),
+            data_dir: config.node.data_dir.clone(),
+            barrier,
+            term_count,
+            transfers: Transfers::new(&config.node.data_dir),
+            file: Mutex::default(),
+            sealing: CancellationToken::new(),
+            trail: OnceLock::new(),
+            terms_witness: OnceLock::new(),
+        }
+    }
+
+    /// Has the audit trail keep up with new barrier terms.
+    pub(crate) fn look_after(&self, trail: Arc<NodeTrail>) {
+        // There is one trail in a node.
+        let _first = self.trail.set(trail);
+    }
+
+    /// Has every transfer of the terms told.
+    pub(crate) fn tell_transfers(&self, witness: impl Fn(NodeId, SocketAddr) + Send + Sync + 'static) {
+        // There is one service in a node.
+        let _first = self.terms_witness.set(Box::new(witness));
+    }
+
+    /// Resolves when the node is to seal itself.
+    pub(crate) async fn sealing(&self) {
+        self.sealing.cancelled().await;
+    }
+
+    /// The keyring that all nodes have: that of the state, or, before the first change, that of the operator.
+    fn keyring(&self, current: Option<&state::Keyring>) -> Result<Keyring, String> {
+        match current {
+            Some(current) => Keyring::decode(&current.sealed).map_err(|error| with_causes(&error)),
+            None => Keyring::load(&self.keys.keyring).map_err(|error| with_causes(&error)),
+        }
+    }
+
+    fn change(
+        &self,
+        keyring: &mut Keyring,
+        change: &KeyringChange,
+        given: &[Given],
+        chain: &mut Vec<u8>,
+    ) -> Result<Changed, String> {
+        let mut at_hand = AtHand::with(&self.keys, keyring, given)?;
+        let refused = |error: ChangeError| match &error {
+            ChangeError::NotAtHand(missing) => and_options(with_causes(&error), missing, " and "),
+            _ if error.lacks_key() => format!("{}. `--create-key` has the token make it", with_causes(&error)),
+            _ => with_causes(&error),
+        };
+        let unsealed = keyring.unseal(&at_hand.refs()).map_err(|error| {
+            let why = match &error {
+                UnsealError::NoProvider { wrapped_by, .. } => and_options(with_causes(&error), wrapped_by, " or "),
+                _ => with_causes(&error),
+            };
+            at_hand.failures.iter().fold(why, |all, failure| format!("{all}; {failure}"))
+        })?;
+        let mut shares = Vec::new();
+        match change {
+            KeyringChange::RotateBarrier => {
+                let newer = keyring.add_term(&unsealed.root, now()).map_err(refused)?;
+                *chain = unsealed.barrier.extend_chain(chain, &newer);
+                must_have_room(keyring, chain)?;
+            }
+            KeyringChange::RotateRoot => {
+                keyring.rotate_root(&unsealed.root, &at_hand.refs()).map_err(refused)?;
+            }
+            KeyringChange::AddProvider(new) => {
+                let new = self.new_provider(new, &mut shares)?;
+                keyring.add_provider(&unsealed.root, &*new, now()).map_err(refused)?;
+                at_hand.providers.push(new);
+            }
+            KeyringChange::RemoveProvider(ProviderId { kind, id }) => {
+                let name = ProviderName { kind: *kind, id: id.clone() };
+                keyring.remove_provider(&name).map_err(refused)?;
+            }
+        }
+        Ok(Changed { at_hand, shares })
+    }
+
+    fn new_provider(
+        &self,
+        new: &NewProvider,
+        shares: &mut Vec<Zeroizing<String>>,
+    ) -> Result<Box<dyn RootKeyProvider>, String> {
+        Ok(match new {
+            NewProvider::Keyfile => {
+                let keyfile = providers::keyfile(&self.keys).ok_or("the node has no `keyfile` in [keys]")?;
+                Box::new(keyfile.map_err(|error| format!("{error:#}"))?)
+            }
+            NewProvider::Passphrase { passphrase, memory_mib } => {
+                let bytes = Zeroizing::new(passphrase.expose_secret().to_vec());
+                let cost = passphrase_cost(*memory_mib)?;
+                let made = Passphrase::new(Passphrase::draw_id(), bytes, cost);
+                Box::new(made.map_err(|error| with_causes(&error))?)
+            }
+            NewProvider::Shares { shares: count, threshold } => {
+                let (shamir, dealt) = Shamir::deal(*threshold, *count).map_err(|error| with_causes(&error))?;
+                *shares = dealt.iter().map(key_service::Share::to_text).collect();
+                Box::new(shamir)
+            }
+            NewProvider::Pkcs11 { create_key } => {
+                let token = self.keys.pkcs11.as_ref().ok_or("the node has no [keys.pkcs11] in its configuration")?;
+                let token = token.provider().map_err(|error| with_causes(&error))?;
+                if *create_key {
+                    token.create_key().map_err(|error| with_causes(&error))?;
+                }
+                Box::new(token)
+            }
+        })
+    }
+}
+
+/// A refusal, with the options that give what is missing.
+fn and_options<'a>(why: String, missing: impl IntoIterator<Item = &'a ProviderName>, joint: &str) -> String {
+    let options = providers::options_for(missing);
+    if options.is_empty() { why } else { format!("{why}. Give {}", options.join(joint)) }
+}
+
+struct Changed {
+    at_hand: AtHand,
+    shares: Vec<Zeroizing<String>>,
+}
+
+impl KeyCustody for Custody {
+    fn is_sealed(&self) -> bool {
+        self.sealing.is_cancelled()
+    }
+
+    fn status(&self) -> SealStatus {
+        let (providers, barrier_term) = match Keyring::load(&self.keys.keyring) {
+            Ok(keyring) => (all_facts(&keyring), keyring.newest_term()),
+            Err(error) => {
+                tracing::error!(error = &error as &dyn std::error::Error, "the keyring cannot be read");
+                (Vec::new(), self.barrier.active_term())
+            }
+        };
+        SealStatus { providers, barrier_term, peer_unseal: self.keys.peer_unseal }
+    }
+
+    fn prepare(
+        &self,
+        current: Option<&state::Keyring>,
+        change: &KeyringChange,
+        given: &[Given],
+    ) -> Result<PreparedKeyring, String> {
+        let mut keyring = self.keyring(current)?;
+        let mut terms = current.map(|current| current.terms.to_vec()).unwrap_or_default();
+        let known: Vec<ProviderName> = keyring.providers().cloned().collect();
+        let Changed { at_hand, shares } = self.change(&mut keyring, change, given, &mut terms)?;
+        let sealed = keyring.encode();
+        // The bytes that nodes will read are checked, not the keyring in memory: they replace the ones that nodes can
+        // open now.
+        let read = Keyring::decode(&sealed).map_err(|error| with_causes(&error))?;
+        let (mut opens, mut failed) = (false, Vec::new());
+        for report in read.verify(&at_hand.refs()) {
+            match report.outcome {
+                Ok(()) => opens = true,
+                Err(VerifyError::NotAtHand) => {}
+                // The wrap is as it was. A token that is away, or a passphrase of another wrap, does not prevent the
+                // change.
+                Err(error) if known.contains(&report.name) && !matches!(change, KeyringChange::RotateRoot) => {
+                    failed.push(format!("{}: {}", report.name, with_causes(&error)));
+                }
+                Err(error) => return Err(format!("{}: the new wrap does not open: {error}", report.name)),
+            }
+        }
+        if !opens {
+            let why = "no provider that would be left was shown to open the root key";
+            return Err(match failed.is_empty() {
+                true => and_options(why.to_owned(), read.providers(), " or "),
+                false => format!("{why}: {}", failed.join("; ")),
+            });
+        }
+        let bytes = sealed.len() + terms.len();
+        if bytes > limits::KEYRING_BYTES {
+            return Err(format!("the keyring would have {bytes} bytes, and may have {}", limits::KEYRING_BYTES));
+        }
+        let providers = all_facts(&read);
+        Ok(PreparedKeyring { sealed, terms, barrier_term: read.newest_term(), providers, shares })
+    }
+
+    fn verify(&self, given: &[Given]) -> Result<Vec<ProviderReport>, String> {
+        let keyring = self.keyring(None)?;
+        let at_hand = AtHand::with(&self.keys, &keyring, given)?;
+        let report = |report: key_service::ProviderReport| {
+            let failed = |error: VerifyError| match error {
+                VerifyError::NotAtHand => {
+                    let why = and_options(error.to_string(), [&report.name], " or ");
+                    at_hand.failures.iter().fold(why, |all, failure| format!("{all}; {failure}"))
+                }
+                error => with_causes(&error),
+            };
+            ProviderReport { provider: facts(&keyring, &report.name), result: report.outcome.map_err(failed) }
+        };
+        Ok(keyring.verify(&at_hand.refs()).into_iter().map(report).collect())
+    }
+}
+
+impl TermKeeper for Custody {
+    fn terms(&self, current: Option<&state::Keyring>) -> Result<Terms, String> {
+        let keyring = self.keyring(current)?;
+        let (oldest, newest) = (keyring.oldest_term(), keyring.newest_term());
+        Ok(Terms { oldest, newest, created: keyring.term_created(newest) })
+    }
+
+    fn rotate(&self, current: Option<&state::Keyring>) -> Result<ChangedTerms, String> {
+        let PreparedKeyring { sealed, terms, .. } = self.prepare(current, &KeyringChange::RotateBarrier, &[])?;
+        Ok(ChangedTerms { sealed, terms })
+    }
+
+    fn retire(&self, current: Option<&state::Keyring>, oldest: u32) -> Result<ChangedTerms, String> {
+        let mut keyring = self.keyring(current)?;
+        keyring.retire_terms_before(oldest);
+        let chain = current.map_or(&[][..], |current| &current.terms);
+        let terms = Barrier::cut_chain(chain, oldest).map_err(|error| with_causes(&error))?;
+        Ok(ChangedTerms { sealed: keyring.encode(), terms })
+    }
+}
+
+/// Refuses a keyring that more terms than this one would make too long for a new provider.
+fn must_have_room(keyring: &Keyring, chain: &[u8]) -> Result<(), String> {
+    let bytes = keyring.encode().len() + chain.len();
+    if bytes <= limits::KEYRING_BYTES - ROOM_FOR_PROVIDERS {
+        return Ok(());
+    }
+    Err(format!(
+        "the keyring has no room for another barrier term: it holds {}, from {} to {}. Terms are retired once every member \
+         has said that nothing on its disk is sealed under them; a member that does not answer keeps them",
+        keyring.terms().count() - 1,
+        keyring.oldest_term(),
+        keyring.newest_term() - 1,
+    ))
+}
+
+impl consensus::Custody for Custody {
+    fn keep(&self, keyring: &state::Keyring) -> io::Result<()> {
+        let _one = self.file.lock().unwrap_or_else(PoisonError::into_inner);
+        let held = keep(self.cluster, &self.keys.keyring, keyring)?;
+        if let Err(error) = self.barrier.admit_chain(&keyring.terms) {
+            // The terms before the chain's are gone everywhere but here. What opens the root key opens its terms too.
+            let at_hand = AtHand::unattended(&self.keys);
+            let unsealed = held.unseal(&at_hand.refs()).map_err(|_| io::Error::other(error))?;
+            self.barrier.adopt(&unsealed.barrier);
+        }
+        self.barrier.retire_before(held.oldest_term());
+        Ok(())
+    }
+
+    fn first_keyring(&self) -> io::Result<Keyring> {
+        Keyring::load(&self.keys.keyring).map_err(io::Error::other)
+    }
+
+    fn seals_checkpoint(&self) -> io::Result<()> {
+        self.term_count.seals_checkpoint().map_err(io::Error::other)
+    }
+
+    fn renew_other_files(&self) -> io::Result<Option<u32>> {
+        self.trail.get().ok_or_else(|| io::Error::other("the audit trail is not open yet"))?.renew_terms().map(Some)
+    }
+
+    fn seal(&self) -> io::Result<()> {
+        mark(&self.data_dir)?;
+        tracing::warn!("an operator seals the node");
+        self.sealing.cancel();
+        Ok(())
+    }
+
+    fn gives_terms(&self) -> bool {
+        self.keys.peer_unseal && !self.sealing.is_cancelled()
+    }
+
+    fn record_transfer(&self, to: NodeId, address: SocketAddr) -> io::Result<bool> {
+        let is_given = self.transfers.record(to, address, Moment::now())?;
+        if let Some(tell) = self.terms_witness.get().filter(|_| is_given) {
+            tell(to, address);
+        }
+        Ok(is_given)
+    }
+}
+
+/// Keeps the keyring that a peer gave together with the terms in `barrier`, before they are used: what they seal must
+/// be readable after the next start too.
+///
+/// # Errors
+/// The keyring cannot be written, or lacks the term that would seal: the peer was about to take another one.
+pub(crate) fn keep_given(
+    cluster: ClusterId,
+    path: &Path,
+    keyring: Option<&state::Keyring>,
+    barrier: &Barrier,
+) -> Result<(), String> {
+    let held = match keyring {
+        Some(keyring) => keep(cluster, path, keyring).map_err(|error| with_causes(&error))?,
+        None => Keyring::load(path).map_err(|error| with_causes(&error))?,
+    };
+    let (held, given) = (held.newest_term(), barrier.active_term());
+    if held == given {
+        Ok(())
+    } else {
+        Err(format!("the keyring ends with term {held}, and the peer seals under {given}"))
+    }
+}
+
+/// Puts a keyring that came from the cluster in the place of the node's file, durably, if it is a newer one; the one
+/// that is there then. At a start the log is applied again from the checkpoint on, so older ones come by, which must
+/// not replace what opens the rest.
+pub(crate) fn keep(cluster: ClusterId, path: &Path, keyring: &state::Keyring) -> io::Result<Keyring> {
+    let new = Keyring::decode(&keyring.sealed).map_err(io::Error::other)?;
+    if new.cluster() != cluster {
+        return Err(io::Error::other("the keyring is of another cluster"));
+    }
+    let old = Keyring::load(path).ok();
+    if old.as_ref() == Some(&new) {
+        Revision::settle(path, &new, keyring.revision);
+        return Ok(new);
+    }
+    let is_older = |old: &Keyring| {
+        old.newest_term() > new.newest_term() || Revision::of(path, old).is_some_and(|held| held > keyring.revision)
+    };
+    if let Some(old) = old.clone().filter(is_older) {
+        return Ok(old);
+    }
+    // First, so that the file is known by its number from the moment that it is there.
+    Revision::note(path, old.as_ref(), &new, keyring.revision)?;
+    new.store(path).map_err(io::Error::other)?;
+    Revision::settle(path, &new, keyring.revision);
+    tracing::info!(revision = keyring.revision, barrier_term = new.newest_term(), "the keyring has been replaced");
+    Ok(new)
+}
+
+/// The reason why the keyring file of a node should be replaced by that of its peers; `None` if there is none. The file
+/// cannot be read, or it is not the one that the node has put there, as an older copy would be.
+pub(crate) fn peers_should_replace(keys: &Keys) -> Option<String> {
+    if !keys.peer_unseal {
+        return None;
+    }
+    match Keyring::load(&keys.keyring) {
+        Ok(keyring) if is_put_back(&keys.keyring, &keyring) => {
+            Some(format!("keyring {} is not the one that the node had last", keys.keyring.display()))
+        }
+        Ok(_) => None,
+        Err(error) => Some(with_causes(&error)),
+    }
+}
+
+/// Tells whether a keyring is another one than the node has put there, as an older copy would be.
+pub(crate) fn is_put_back(path: &Path, keyring: &Keyring) -> bool {
+    let noted = Revision::all(path);
+    !noted.is_empty() && noted.iter().all(|noted| noted.digest != digest(keyring))
+}
+
+/// The number of a keyring, in a file beside it: a JSON line each for the one that is there and the one that is about
+/// to take its place. A line names the keyring's content, so that it never speaks of another one.
+#[derive(Serialize, Deserialize)]
+struct Revision {
+    revision: u64,
+    /// Of the keyring.
+    digest: String,
+}
+
+impl Revision {
+    fn path(keyring: &Path) -> PathBuf {
+        keyring.with_extension("revision")
+    }
+
+    fn all(path: &Path) -> Vec<Self> {
+        let path = Self::path(path);
+        let is_small = std::fs::metadata(&path).is_ok_and(|metadata| metadata.len() <= MAX_NOTE_BYTES);
+        let text = if is_small { std::fs::read_to_string(&path).unwrap_or_default() } else { String::new() };
+        text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect()
+    }
+
+    /// The number of that keyring, if it is known.
+    fn of(path: &Path, keyring: &Keyring) -> Option<u64> {
+        let digest = digest(keyring);
+        Self::all(path).into_iter().find(|noted| noted.digest == digest).map(|noted| noted.revision)
+    }
+
+    /// Notes the number of a keyring that is about to take the place of `old`.
+    fn note(path: &Path, old: Option<&Keyring>, new: &Keyring, revision: u64) -> io::Result<()> {
+        let old = old.and_then(|old| Some(Self { revision: Self::of(path, old)?, digest: digest(old) }));
+        let mut text = String::new();
+        for noted in old.into_iter().chain([Self { revision, digest: digest(new) }]) {
+            text.push_str(&serde_json::to_string(&noted)?);
+            text.push('\n');
+        }
+        files::replace(&Self::path(path), Access::Private, text.as_bytes()).map_err(io::Error::other)
+    }
+
+    /// Notes the number of the keyring that is there now, and of no other: the one before would be an older copy.
+    /// Without space for it, such a copy is not told apart.
+    fn settle(path: &Path, keyring: &Keyring, revision: u64) {
+        if matches!(&Self::all(path)[..], [only] if only.digest == digest(keyring)) {
+            return;
+        }
+        if let Err(error) = Self::note(path, None, keyring, revision) {
+            tracing::warn!(%error, "the number of the keyring is not noted");
+        }
+    }
+}
+
+/// The checksum that ends a keyring's encoding.
+fn digest(keyring: &Keyring) -> String {
+    let encoded = keyring.encode();
+    hex::encode(encoded.last_chunk::<32>().map_or(&[][..], <[u8; 32]>::as_slice))
+}
+
+fn all_facts(keyring: &Keyring) -> Vec<ProviderFacts> {
+    keyring.providers().map(|name| facts(keyring, name)).collect()
+}
+
+pub(crate) fn facts(keyring: &Keyring, name: &ProviderName) -> ProviderFacts {
+    ProviderFacts {
+        id: ProviderId { kind: name.kind, id: name.id.clone() },
+        shares: keyring.share_numbers(name),
+        added: keyring.provider_added(name),
+    }
+}
+
+fn now() -> Timestamp {
+    Timestamp::from_millis(u64::try_from(Moment::now().as_millisecond()).unwrap_or(0))
+}
+
+#[cfg(test)]
+mod tests {
+    use key_service::Keyfile;
+
+    use super::*;
+
+    const CLUSTER: ClusterId = ClusterId([7; 16]);
+
+    fn revision(revision: u64, keyring: &Keyring) -> state::Keyring {
+        let (sealed, terms) = (keyring.encode().into(), Vec::<u8>::new().into());
+        state::Keyring { revision, sealed, terms, at: Timestamp::from_millis(0), index: 0, retired_at: 0 }
+    }
+
+    #[test]
+    fn a_keyring_that_comes_by_again_does_not_replace_a_newer_one() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("keyring");
+        let keyfile = Keyfile::create(dir.path().join("keyfile")).unwrap();
+        let (first, unsealed) = Keyring::create(CLUSTER, &[&keyfile], now()).unwrap();
+        first.store(&path).unwrap();
+        let mut term = first.clone();
+        term.add_term(&unsealed.root, now()).unwrap();
+        let mut root = term.clone();
+        root.rotate_root(&unsealed.root, &[&keyfile]).unwrap();
+
+        let (term, root) = (revision(1, &term), revision(2, &root));
+        let kept = |keyring: &state::Keyring| {
+            keep(CLUSTER, &path, keyring).unwrap();
+            std::fs::read(&path).unwrap()
+        };
+        assert_eq!(kept(&term), *term.sealed);
+        assert_eq!(kept(&root), *root.sealed);
+        assert_eq!(kept(&term), *root.sealed, "one with the old root key");
+        assert_eq!(kept(&revision(0, &first)), *root.sealed, "one with fewer terms");
+        // A file that was put back from a copy is replaced, and one with fewer terms never comes in its place.
+        std::fs::write(&path, &term.sealed).unwrap();
+        assert_eq!(kept(&revision(0, &first)), *term.sealed);
+        assert_eq!(kept(&root), *root.sealed);
+        assert!(keep(ClusterId([8; 16]), &path, &root).is_err());
+    }
+
+    /// The crash is between the note and the file, the one place where there can be one.
+    #[test]
+    fn a_crash_before_the_file_is_replaced_lets_no_older_one_take_its_place() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("keyring");
+        let keyfile = Keyfile::create(dir.path().join("keyfile")).unwrap();
+        let (first, unsealed) = Keyring::create(CLUSTER, &[&keyfile], now()).unwrap();
+        let mut keyrings = vec![first];
+        let mut root = unsealed.root;
+        for _ in 0..3 {
+            let mut next = keyrings[keyrings.len() - 1].clone();
+            root = next.rotate_root(&root, &[&keyfile]).unwrap();
+            keyrings.push(next);
+        }
+        let numbered: Vec<_> = (1..).zip(&keyrings).map(|(number, keyring)| revision(number, keyring)).collect();
+        for keyring in &numbered[..3] {
+            keep(CLUSTER, &path, keyring).unwrap();
+        }
+        Revision::note(&path, Some(&keyrings[2]), &keyrings[3], 4).unwrap();
+        let file = || std::fs::read(&path).unwrap();
+        for older in &numbered[..2] {
+            keep(CLUSTER, &path, older).unwrap();
+            assert_eq!(file(), *numbered[2].sealed, "revision {}", older.revision);
+        }
+        keep(CLUSTER, &path, &numbered[3]).unwrap();
+        keep(CLUSTER, &path, &numbered[2]).unwrap();
+        assert_eq!(file(), *numbered[3].sealed);
+        assert!(!is_put_back(&path, &keyrings[3]));
+        assert!(keyrings[..3].iter().all(|older| is_put_back(&path, older)));
+    }
+
+    #[test]
+    fn a_keyring_without_its_older_terms_is_not_replaced_by_one_that_has_them() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("keyring");
+        let keyfile = Keyfile::create(dir.path().join("keyfile")).unwrap();
+        let (first, unsealed) = Keyring::create(CLUSTER, &[&keyfile], now()).unwrap();
+        let mut both = first.clone();
+        both.add_term(&unsealed.root, now()).unwrap();
+        let mut left = both.clone();
+        left.retire_terms_before(2);
+        let (both, left) = (revision(1, &both), revision(2, &left));
+        keep(CLUSTER, &path, &both).unwrap();
+        assert_eq!(keep(CLUSTER, &path, &left).unwrap().oldest_term(), 2);
+        assert_eq!(keep(CLUSTER, &path, &both).unwrap().oldest_term(), 2);
+        assert_eq!(std::fs::read(&path).unwrap(), *left.sealed);
+    }
+
+    #[test]
+    fn a_term_that_the_keyring_lacks_is_not_used() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("keyring");
+        let keyfile = Keyfile::create(dir.path().join("keyfile")).unwrap();
+        let (first, unsealed) = Keyring::create(CLUSTER, &[&keyfile], now()).unwrap();
+        let mut second = first.clone();
+        let newer = second.add_term(&unsealed.root, now()).unwrap();
+        assert!(keep_given(CLUSTER, &path, None, &unsealed.barrier).is_err(), "there is no file");
+        let refused = keep_given(CLUSTER, &path, Some(&revision(1, &first)), &newer).unwrap_err();
+        assert!(refused.contains("ends with term 1"), "{refused}");
+        keep_given(CLUSTER, &path, None, &unsealed.barrier).unwrap();
+        keep_given(CLUSTER, &path, Some(&revision(2, &second)), &newer).unwrap();
+    }
+
+    #[test]
+    fn a_keyring_that_is_nearly_full_takes_no_more_terms_and_says_why() {
+        let dir = tempfile::tempdir().unwrap();
+        let keyfile = Keyfile::create(dir.path().join("keyfile")).unwrap();
+        let (mut keyring, unsealed) = Keyring::create(CLUSTER, &[&keyfile], now()).unwrap();
+        let (mut chain, mut barrier) = (Vec::new(), unsealed.barrier);
+        let refused = loop {
+            let newer = keyring.add_term(&unsealed.root, now()).unwrap();
+            chain = barrier.extend_chain(&chain, &newer);
+            barrier = newer;
+            if let Err(refused) = must_have_room(&keyring, &chain) {
+                break refused;
+            }
+        };
+        assert!(refused.contains("no room for another barrier term"), "{refused}");
+        assert!(keyring.encode().len() + chain.len() <= limits::KEYRING_BYTES);
+        let newest = keyring.newest_term();
+        keyring.retire_terms_before(newest);
+        must_have_room(&keyring, &Barrier::cut_chain(&chain, newest).unwrap()).unwrap();
+    }
+}

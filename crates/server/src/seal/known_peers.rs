@@ -1,0 +1,155 @@
+//! The file with the facts about its peers that a node needs while it is sealed and can open neither its state nor a
+//! barrier term. It holds, in the clear, the members, which the node may ask for the terms and names to operators, the
+//! public keys of the terms, by which it knows members and terms, and the facts by which it takes their certificates.
+//! None of it is secret. A wrong address does no harm: a peer is known by its certificate.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use consensus::{KnownPeers, PeerTrust, Replica};
+use files::Access;
+use serde::{Deserialize, Serialize};
+use types::NodeId;
+
+/// Pause between two looks at the members and the terms.
+const LOOK_EVERY: Duration = Duration::from_secs(2);
+/// Bytes of the file that are read.
+const MAX_BYTES: u64 = 1 << 20;
+
+#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct Content {
+    members: BTreeMap<u64, String>,
+    /// Client ports of the members; older files lack them.
+    #[serde(default)]
+    clients: BTreeMap<u64, String>,
+    terms: BTreeMap<u32, String>,
+    /// Authorities of nodes, PEM, and the pinned keys of each node; older files lack them.
+    #[serde(default)]
+    node_ca: String,
+    #[serde(default)]
+    pins: BTreeMap<u64, Vec<String>>,
+}
+
+impl Content {
+    fn parse(text: &str) -> serde_json::Result<Self> {
+        // The first format had the addresses only.
+        let addresses = || serde_json::from_str(text).map(|members| Self { members, ..Self::default() });
+        serde_json::from_str(text).or_else(|_| addresses())
+    }
+}
+
+impl From<&KnownPeers> for Content {
+    fn from(known: &KnownPeers) -> Self {
+        let by_number = |addresses: &BTreeMap<NodeId, String>| {
+            addresses.iter().map(|(id, address)| (id.0, address.clone())).collect()
+        };
+        Self {
+            members: by_number(&known.members),
+            clients: by_number(&known.clients),
+            terms: known.terms.iter().map(|(term, key)| (*term, key.to_string())).collect(),
+            node_ca: known.trust.authorities.clone(),
+            pins: known.trust.pins.iter().map(|(id, keys)| (id.0, keys.iter().map(hex::encode).collect())).collect(),
+        }
+    }
+}
+
+impl From<Content> for KnownPeers {
+    fn from(Content { members, clients, terms, node_ca, pins }: Content) -> Self {
+        let by_id = |addresses: BTreeMap<u64, String>| {
+            addresses.into_iter().map(|(id, address)| (NodeId(id), address)).collect()
+        };
+        let key = |text: &String| hex::decode(text).ok()?.try_into().ok();
+        let pins = pins.into_iter().map(|(id, keys)| (NodeId(id), keys.iter().filter_map(key).collect())).collect();
+        Self {
+            members: by_id(members),
+            clients: by_id(clients),
+            terms: terms.into_iter().filter_map(|(term, key)| Some((term, key.parse().ok()?))).collect(),
+            trust: PeerTrust { authorities: node_ca, pins },
+        }
+    }
+}
+
+fn path(data_dir: &Path) -> PathBuf {
+    data_dir.join("peers.json")
+}
+
+/// The peers as the node knew them last, with the addresses of the configuration in place of the members' own; none
+/// when there is no file.
+pub(crate) fn read(data_dir: &Path, dial: &BTreeMap<NodeId, String>) -> KnownPeers {
+    let path = path(data_dir);
+    let is_small = std::fs::metadata(&path).is_ok_and(|metadata| metadata.len() <= MAX_BYTES);
+    let text = if is_small { std::fs::read_to_string(&path).unwrap_or_default() } else { String::new() };
+    let mut known = KnownPeers::from(Content::parse(&text).unwrap_or_default());
+    for (id, address) in dial {
+        known.members.entry(*id).and_modify(|known| known.clone_from(address));
+    }
+    known
+}
+
+/// Keeps the file abreast of the membership, the keyring and the certificates, for ever.
+pub(crate) async fn keep(replica: Replica, data_dir: PathBuf) {
+    let mut written = KnownPeers::default();
+    loop {
+        written = note(&replica, &data_dir, written);
+        tokio::time::sleep(LOOK_EVERY).await;
+    }
+}
+
+/// Writes the peers down if they are others than those that were written last. Answers the content of the file.
+pub(crate) fn note(replica: &Replica, data_dir: &Path, written: KnownPeers) -> KnownPeers {
+    let known = replica.known_peers(&written);
+    if known.members.is_empty() || known == written {
+        return written;
+    }
+    match serde_json::to_vec(&Content::from(&known))
+        .map_err(Into::into)
+        .and_then(|bytes| files::replace(&path(data_dir), Access::Private, &bytes))
+    {
+        Ok(()) => known,
+        Err(error) => {
+            tracing::warn!(error = format!("{error:#}"), "the peers could not be written down");
+            written
+        }
+    }
+}
+
+/// Forgets the peers of a node whose place another one takes.
+///
+/// # Errors
+/// When the file cannot be removed.
+pub(crate) fn forget(data_dir: &Path) -> anyhow::Result<()> {
+    let path = path(data_dir);
+    if path.exists() { files::remove(&path) } else { Ok(()) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn all_formats_are_read_and_a_damaged_file_knows_nobody() {
+        let dir = tempfile::tempdir().unwrap();
+        let read = |text: &str| {
+            std::fs::write(path(dir.path()), text).unwrap();
+            read(
+                dir.path(),
+                &BTreeMap::from([(NodeId(2), "elsewhere:1".to_owned()), (NodeId(9), "nobody:1".to_owned())]),
+            )
+        };
+        let members = BTreeMap::from([(NodeId(1), "a:1".to_owned()), (NodeId(2), "elsewhere:1".to_owned())]);
+        let addresses = read(r#"{"1":"a:1","2":"b:1"}"#);
+        assert_eq!(addresses, KnownPeers { members: members.clone(), ..KnownPeers::default() });
+        let key = "ab".repeat(32);
+        let rest = format!(r#""members":{{"1":"a:1","2":"b:1"}},"terms":{{"3":"{key}"}}"#);
+        let terms = BTreeMap::from([(3, key.parse().unwrap())]);
+        let mut expected = KnownPeers { members, terms, ..KnownPeers::default() };
+        assert_eq!(read(&format!("{{{rest}}}")), expected);
+        expected.clients = BTreeMap::from([(NodeId(1), "a:2".to_owned())]);
+        assert_eq!(read(&format!(r#"{{{rest},"clients":{{"1":"a:2"}}}}"#)), expected);
+        let pins = BTreeMap::from([(NodeId(2), vec![[0xab; 32], [7; 32]])]);
+        expected.trust = PeerTrust { authorities: "PEM".to_owned(), pins };
+        assert_eq!(read(&serde_json::to_string(&Content::from(&expected)).unwrap()), expected);
+        assert_eq!(read("{\"1\":"), KnownPeers::default());
+    }
+}

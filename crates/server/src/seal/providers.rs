@@ -1,0 +1,230 @@
+//! The root-key providers of a node: those of its configuration, and those that an operator's credentials make.
+
+use std::fmt;
+use std::path::Path;
+
+use anyhow::Context;
+use files::ownership;
+use key_service::{
+    Barrier, Candidates, Keyfile, Keyring, Passphrase, PassphraseCost, ProviderKind, ProviderName, RootKeyProvider,
+    Shamir, Share, ShareSet, UnsealError,
+};
+use service::Given;
+use types::report::with_causes;
+use zeroize::Zeroizing;
+
+use crate::config::{Config, Keys};
+
+const WAITS_FOR_PASSPHRASE: &str = "waits for a passphrase: `conclave operator unseal --with-passphrase`";
+const WAITS_FOR_SHARES: &str = "waits for shares: `conclave operator unseal --with-shares`";
+const WAITS_FOR_EITHER: &str = "waits for a passphrase or for shares: `conclave operator unseal --with-passphrase` or \
+                                `--with-shares`";
+/// The fate of a provider of the configuration that the keyring does not know, such as a wrong keyfile.
+const REFUSED: &str = "in this node's configuration was refused: the keyring has no such provider";
+
+/// Providers that are at hand, and why others are not.
+#[derive(Default)]
+pub struct AtHand {
+    pub providers: Vec<Box<dyn RootKeyProvider>>,
+    /// The reasons why configured providers could not be used, with the causes.
+    pub(crate) failures: Vec<String>,
+}
+
+impl fmt::Debug for AtHand {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("AtHand").finish_non_exhaustive()
+    }
+}
+
+impl AtHand {
+    /// The providers of the configuration that open by themselves.
+    pub(crate) fn unattended(keys: &Keys) -> Self {
+        let mut at_hand = Self::default();
+        if let Some(keyfile) = keyfile(keys) {
+            at_hand.take(keyfile.map_err(|error| format!("{error:#}")));
+        }
+        if let Some(token) = &keys.pkcs11 {
+            at_hand.take(token.provider().map_err(|error| with_causes(&error)));
+        }
+        at_hand
+    }
+
+    fn take<P: RootKeyProvider + 'static>(&mut self, provider: Result<P, String>) {
+        match provider {
+            Ok(provider) => self.providers.push(Box::new(provider)),
+            Err(failure) => self.failures.push(failure),
+        }
+    }
+
+    /// The same, and the providers that an operator's credentials make. Every passphrase is tried by every passphrase
+    /// provider of the keyring.
+    ///
+    /// # Errors
+    /// What is wrong with it.
+    pub(crate) fn with(keys: &Keys, keyring: &Keyring, given: &[Given]) -> Result<Self, String> {
+        let mut at_hand = Self::unattended(keys);
+        at_hand.add(keyring, given)?;
+        Ok(at_hand)
+    }
+
+    /// Only the providers that an operator's credentials make.
+    ///
+    /// # Errors
+    /// What is wrong with it.
+    pub fn given(keyring: &Keyring, given: &[Given]) -> Result<Self, String> {
+        let mut at_hand = Self::default();
+        at_hand.add(keyring, given)?;
+        Ok(at_hand)
+    }
+
+    fn add(&mut self, keyring: &Keyring, given: &[Given]) -> Result<(), String> {
+        let (mut passphrases, mut shares) = (Vec::new(), Vec::new());
+        for given in given {
+            match given {
+                Given::Passphrase(passphrase) => {
+                    passphrases.push(Zeroizing::new(passphrase.expose_secret().to_vec()));
+                }
+                Given::Share(text) => {
+                    let share = Share::parse(text);
+                    shares.push(share.map_err(|error| format!("share {}: it {error}", shares.len() + 1))?);
+                }
+            }
+        }
+        if !passphrases.is_empty() {
+            self.add_passphrases(keyring, &passphrases.into())?;
+        }
+        self.add_shares(keyring, shares)
+    }
+
+    fn add_passphrases(&mut self, keyring: &Keyring, candidates: &Candidates) -> Result<(), String> {
+        let mut names = keyring.providers().filter(|name| name.kind == ProviderKind::Passphrase).peekable();
+        if names.peek().is_none() {
+            return Err("the keyring has no provider for this passphrase".to_owned());
+        }
+        for name in names {
+            // A wrap that is opened names its own cost, and a new one keeps it.
+            let made = Passphrase::any_of(name.id.clone(), candidates.clone(), PassphraseCost::default());
+            self.providers.push(Box::new(made.map_err(|error| with_causes(&error))?));
+        }
+        Ok(())
+    }
+
+    fn add_shares(&mut self, keyring: &Keyring, mut shares: Vec<Share>) -> Result<(), String> {
+        while let Some(first) = shares.first() {
+            let set = first.set();
+            let (of_set, others) = shares.into_iter().partition(|share: &Share| share.set() == set);
+            shares = others;
+            let made = Shamir::from_shares(of_set, expected_set(keyring, set)).map_err(|error| with_causes(&error))?;
+            self.providers.push(Box::new(made));
+        }
+        Ok(())
+    }
+
+    pub fn refs(&self) -> Vec<&dyn RootKeyProvider> {
+        self.providers.iter().map(|provider| &**provider).collect()
+    }
+}
+
+/// The set that shares must belong to: their own if the keyring has it, else the keyring's only one, so that foreign
+/// shares are named as such.
+pub(crate) fn expected_set(keyring: &Keyring, found: ShareSet) -> Option<ShareSet> {
+    let sets = keyring.providers().filter(|name| name.kind == ProviderKind::Shamir);
+    let sets: Vec<ShareSet> = sets.filter_map(|name| ShareSet::of_provider_id(&name.id)).collect();
+    if sets.contains(&found) { Some(found) } else { sets.first().copied() }
+}
+
+/// The options by which a command takes the credentials of these providers; empty where none of them needs an operator.
+pub(crate) fn options_for<'a>(providers: impl IntoIterator<Item = &'a ProviderName>) -> Vec<&'static str> {
+    let kinds: Vec<ProviderKind> = providers.into_iter().map(|name| name.kind).collect();
+    let options = [(ProviderKind::Passphrase, "`--with-passphrase`"), (ProviderKind::Shamir, "`--with-shares`")];
+    options.into_iter().filter(|(kind, _)| kinds.contains(kind)).map(|(_, option)| option).collect()
+}
+
+/// The reason why nothing at hand opens a keyring, and the command that helps if an operator is needed.
+pub(crate) fn why_closed(keyring: &Keyring, error: &UnsealError, failures: &[String]) -> String {
+    let has = |kind| keyring.providers().any(|name| name.kind == kind);
+    let waits_for = match (has(ProviderKind::Passphrase), has(ProviderKind::Shamir)) {
+        (true, true) => Some(WAITS_FOR_EITHER),
+        (true, false) => Some(WAITS_FOR_PASSPHRASE),
+        (false, true) => Some(WAITS_FOR_SHARES),
+        (false, false) => None,
+    };
+    let why = match (error, waits_for) {
+        (UnsealError::NoProvider { configured, .. }, Some(waits_for)) => {
+            let refused = configured.iter().map(|name| format!("; the {name} {REFUSED}"));
+            std::iter::once(waits_for.to_owned()).chain(refused).collect()
+        }
+        (UnsealError::Providers(_), Some(waits_for)) => format!("{waits_for}; {}", with_causes(error)),
+        // Each of them is named with its reason.
+        (UnsealError::NoProvider { configured, .. }, None) if configured.is_empty() && !failures.is_empty() => {
+            return failures.join("; ");
+        }
+        _ => with_causes(error),
+    };
+    failures.iter().fold(why, |all, failure| format!("{all}; {failure}"))
+}
+
+/// Returns the barrier terms of the node with a configuration, unsealed without an operator, and the days for which it
+/// keeps audit records.
+///
+/// # Errors
+/// A configuration or a keyring that cannot be read, or the reasons why nothing opens the keyring.
+pub fn barrier(config: &Path) -> anyhow::Result<(Barrier, u32)> {
+    let Config { keys, audit, storage, .. } = Config::load(config)?;
+    let keyring = Keyring::load(&keys.keyring)?;
+    let at_hand = AtHand::unattended(&keys);
+    let unsealed = keyring.unseal(&at_hand.refs());
+    let failed = || format!("{} does not open: {}", keys.keyring.display(), at_hand.failures.join("; "));
+    Ok((unsealed.with_context(failed)?.barrier, audit.options(&storage).days))
+}
+
+/// The keyfile of the configuration, if there is one and no other user can read it.
+pub(crate) fn keyfile(keys: &Keys) -> Option<anyhow::Result<Keyfile>> {
+    if let Some(path) = &keys.keyfile {
+        return Some(open_keyfile(path));
+    }
+    let name = keys.keyfile_credential.as_ref()?;
+    let directory = keys.credentials_dir.as_deref();
+    let directory = directory.with_context(|| format!("systemd has given this process no credential {name}"));
+    Some(directory.and_then(|directory| Ok(Keyfile::open_credential(directory, name)?)))
+}
+
+fn open_keyfile(path: &Path) -> anyhow::Result<Keyfile> {
+    files::must_be_private(path)?;
+    Keyfile::open(path).map_err(|error| match ownership::stranger(path) {
+        Some(advice) => anyhow::Error::new(error).context(advice),
+        None => error.into(),
+    })
+}
+
+/// Refuses files of the configuration that others can read: that is a mistake in the node's set-up, which another
+/// provider should not hide.
+///
+/// # Errors
+/// With the command that helps.
+pub(crate) fn must_be_private(keys: &Keys) -> anyhow::Result<()> {
+    let pin_file = keys.pkcs11.as_ref().map(|token| &token.pin_file);
+    let files = [keys.keyfile.as_ref(), pin_file].into_iter().flatten();
+    files.filter(|file| file.exists()).try_for_each(|file| files::must_be_private(file))
+}
+
+#[cfg(test)]
+mod tests {
+    use types::ClusterId;
+
+    use super::*;
+
+    #[test]
+    fn a_keyfile_that_the_keyring_does_not_know_is_named_beside_what_the_node_waits_for() {
+        let dir = tempfile::tempdir().unwrap();
+        let (shamir, _) = Shamir::deal(2, 3).unwrap();
+        let keyring = Keyring::create(ClusterId([1; 16]), &[&shamir], types::Timestamp::default()).unwrap().0;
+        let keyfile = Keyfile::create(dir.path().join("root.keyfile")).unwrap();
+        let closed =
+            |providers: &[&dyn RootKeyProvider]| why_closed(&keyring, &keyring.unseal(providers).err().unwrap(), &[]);
+        assert_eq!(closed(&[]), WAITS_FOR_SHARES);
+        let why = closed(&[&keyfile]);
+        assert!(why.starts_with(WAITS_FOR_SHARES) && why.ends_with(REFUSED), "{why}");
+        assert!(why.contains(&format!("the keyfile provider {} in", keyfile.id())), "{why}");
+    }
+}

@@ -1,0 +1,684 @@
+//! A sealed node: it serves health, the status of its seal and its unsealing, and refuses everything else.
+//!
+//! The node tries the providers of its configuration again and again, asks its peers if it may, and takes the
+//! credentials of operators. The first success counts. A node that an operator has sealed waits for an operator.
+//!
+//! A sealed node cannot look up a client in the state. It knows root by the certificates that it wrote down while it
+//! could read the state (`root_certificates`). Other clients may see how many shares were given, and may give a
+//! passphrase or a share, which prove themselves.
+
+mod attempts;
+mod log_limit;
+mod shares;
+
+use std::io;
+use std::path::Path;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use axum::Router;
+use axum::extract::Request;
+use axum::response::IntoResponse;
+use axum::routing::get;
+use consensus::SealedPeer;
+use http::StatusCode;
+use key_service::{Barrier, Keyring, ProviderKind, Share};
+use net::tls::PeerDialer;
+use net::{ClientIdentity, ConnectionInfo};
+use proto::cluster::v1 as pb;
+use proto::cluster::v1::seal_server::{Seal, SealServer};
+use service::{Given, ProviderFacts};
+use tokio::sync::mpsc;
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+use tonic::{Response, Status};
+use tower::ServiceExt;
+use types::report::with_causes;
+use types::{ApiError, ErrorCode, Plaintext, Timestamp, limits};
+use uuid::Uuid;
+use version::VERSION;
+use zeroize::Zeroizing;
+
+use self::attempts::{Attempt, Attempts};
+use self::log_limit::LogLines;
+use self::shares::Shares;
+use super::providers::{self, AtHand};
+use super::{keyring, known_peers, root_certificates, term_usage};
+use crate::config::Config;
+use crate::listeners::client::{SEAL_SERVICE, is_grpc};
+use crate::listeners::unavailable::refused;
+use crate::listeners::{Port, client_limits, serve_on, serve_peers_on, stop_serving};
+use crate::signals::Signals;
+use crate::tls::Tls;
+
+/// Pause between two attempts with what needs no operator.
+const ATTEMPT_EVERY: Duration = Duration::from_secs(2);
+/// Least time of an operator's failed attempt, so that guessing is slow.
+const FAILED_ATTEMPT: Duration = Duration::from_secs(1);
+
+const SEALED: &str = "The node is sealed.";
+const BY_AN_OPERATOR: &str = "an operator has sealed the node";
+const NO_PEER: &str =
+    "no peer is known yet: unseal the node once by hand, and it asks its peers from the next start on";
+
+/// Opens the barrier with the providers of the configuration.
+///
+/// # Errors
+/// A keyring that cannot be used, which ends the node.
+pub(crate) async fn first_attempt(config: &Arc<Config>) -> anyhow::Result<Result<Barrier, String>> {
+    let replaces = keyring::peers_should_replace(&config.keys);
+    if replaces.is_none() {
+        keyring(config)?;
+    }
+    providers::must_be_private(&config.keys)?;
+    if keyring::marker(&config.node.data_dir).exists() {
+        return Ok(Err(BY_AN_OPERATOR.to_owned()));
+    }
+    if let Some(why) = replaces {
+        return Ok(Err(why));
+    }
+    Ok(unattended(config).await)
+}
+
+/// Refuses a keyring that is older than the data, unless the peers have a newer one to give.
+///
+/// # Errors
+/// With the file that has to be copied; also a keyring that cannot be used.
+pub(crate) fn keyring_must_fit(config: &Config) -> anyhow::Result<()> {
+    if keyring::peers_should_replace(&config.keys).is_some() {
+        return Ok(());
+    }
+    let newest_term = keyring(config)?.newest_term();
+    term_usage::must_have_terms(&config.node.data_dir, &config.keys.keyring, newest_term)
+}
+
+/// Returns whether only an operator can open the keyring. Such a node is sealed at each start, and nothing is wrong
+/// with it.
+///
+/// # Errors
+/// A keyring that cannot be used.
+pub(crate) fn needs_an_operator(config: &Config) -> anyhow::Result<bool> {
+    let keyring = keyring(config)?;
+    Ok(keyring.providers().all(|name| name.kind.is_attended()) && !keyring::marker(&config.node.data_dir).exists())
+}
+
+/// The keyring file, which must be this cluster's.
+pub(crate) fn keyring(config: &Config) -> anyhow::Result<Keyring> {
+    use anyhow::Context;
+    let keyring = Keyring::load(&config.keys.keyring).context("the node cannot be unsealed")?;
+    anyhow::ensure!(
+        keyring.cluster() == config.cluster.id,
+        "keyring {} is of cluster {}, and the configuration of {}",
+        config.keys.keyring.display(),
+        keyring.cluster(),
+        config.cluster.id
+    );
+    Ok(keyring)
+}
+
+/// Serves as a sealed node until it is unsealed; `None` when a signal ends it before.
+///
+/// # Errors
+/// When the ports cannot be served.
+pub(crate) async fn wait(
+    config: &Arc<Config>,
+    tls: &Tls,
+    ports: (&Port, &Port),
+    why: String,
+    signals: &Signals,
+) -> anyhow::Result<Option<Barrier>> {
+    tracing::warn!(node = %config.node.id, why, "the node is sealed");
+    let (opened, mut unsealed) = mpsc::channel(1);
+    let node = Arc::new(SealedNode {
+        config: config.clone(),
+        why: Mutex::new(why),
+        attempts: Arc::default(),
+        shares: Mutex::default(),
+        refusals: LogLines::default(),
+        opened,
+    });
+    let (stop, stop_peers) = (CancellationToken::new(), CancellationToken::new());
+    let clients = serve_on(ports.0.listener()?, tls.client.clone(), app(&node, &stop), client_limits(), &stop)?;
+    let data_dir = config.node.data_dir.clone();
+    let known = known_peers::read(&data_dir, &config.peer.dial);
+    let peer = SealedPeer::new(VERSION, config.cluster.id, config.node.id, known, move || keyring::mark(&data_dir));
+    let peer_app = peer.clone().into_routes().into_axum_router();
+    let peers = serve_peers_on(ports.1.listener()?, tls.peer.clone(), peer_app, peer, &stop_peers);
+    let barrier = tokio::select! {
+        barrier = unsealed.recv() => barrier,
+        barrier = by_itself(&node, &tls.dialer) => Some(barrier),
+        () = signals.come() => None,
+    };
+    stop_serving(&stop, clients).await;
+    stop_serving(&stop_peers, peers).await;
+    if barrier.is_some() {
+        tracing::info!(node = %config.node.id, "the node is unsealed");
+    }
+    Ok(barrier)
+}
+
+/// Tries what needs no operator until it succeeds.
+async fn by_itself(node: &SealedNode, dialer: &PeerDialer) -> Barrier {
+    let config = &node.config;
+    loop {
+        tokio::time::sleep(ATTEMPT_EVERY).await;
+        if keyring::marker(&config.node.data_dir).exists() {
+            node.say(BY_AN_OPERATOR.to_owned());
+            continue;
+        }
+        let attempt = match keyring::peers_should_replace(&config.keys) {
+            None => match unattended(config).await {
+                Err(why) if config.keys.peer_unseal => {
+                    from_peers(config, dialer).await.map_err(|from_peers| format!("{why}; {from_peers}"))
+                }
+                attempt => attempt,
+            },
+            // A provider at hand may well open the old keyring, but then not the data that the node has written since.
+            Some(why) => match from_peers(config, dialer).await {
+                Err(from_peers) => {
+                    let attempt = unattended(config).await;
+                    attempt.map_err(|unattended| format!("{why}; {from_peers}; {unattended}"))
+                }
+                attempt => attempt,
+            },
+        };
+        match attempt {
+            // An operator may have sealed it meanwhile.
+            Ok(_) if keyring::marker(&config.node.data_dir).exists() => {}
+            Ok(barrier) => return barrier,
+            Err(why) => node.say(why),
+        }
+    }
+}
+
+async fn unattended(config: &Arc<Config>) -> Result<Barrier, String> {
+    let config = config.clone();
+    let opened = tokio::task::spawn_blocking(move || {
+        let keyring = keyring(&config).map_err(|error| format!("{error:#}"))?;
+        let at_hand = AtHand::unattended(&config.keys);
+        match keyring.unseal(&at_hand.refs()) {
+            Ok(unsealed) => {
+                // The keyring opens, but not by every provider that was meant to open it.
+                let failed = unsealed.failures.iter().map(key_service::ProviderFailure::with_causes);
+                for failure in failed.chain(at_hand.failures) {
+                    tracing::warn!(failure, opened_by = %unsealed.opened_by, "a provider of the root key has failed");
+                }
+                Ok(unsealed.barrier)
+            }
+            Err(error) => {
+                let why = providers::why_closed(&keyring, &error, &at_hand.failures);
+                let path = &config.keys.keyring;
+                Err(if keyring::is_put_back(path, &keyring) { format!("{why}. {}", put_back(path)) } else { why })
+            }
+        }
+    });
+    opened.await.map_err(|error| error.to_string())?
+}
+
+/// The advice on a keyring that is not the one that the node had last.
+fn put_back(keyring: &Path) -> String {
+    let keyring = keyring.display();
+    format!(
+        "The keyring is another one than the node had last. If it is an older copy, what opens the cluster today may not open \
+         it: copy `keyring` from another node: `scp NODE:{keyring} {keyring}`"
+    )
+}
+
+async fn from_peers(config: &Config, dialer: &PeerDialer) -> Result<Barrier, String> {
+    let peers = known_peers::read(&config.node.data_dir, &config.peer.dial);
+    if peers.members.keys().all(|peer| *peer == config.node.id) {
+        return Err(NO_PEER.to_owned());
+    }
+    let given = consensus::ask_for_terms(dialer, config.cluster.id, &peers).await;
+    let (peer, barrier, keyring) = given.map_err(|error| error.to_string())?;
+    keyring::keep_given(config.cluster.id, &config.keys.keyring, keyring.as_ref(), &barrier)?;
+    tracing::warn!(%peer, "the peer has given the barrier terms");
+    Ok(barrier)
+}
+
+/// The state that the handlers share.
+struct SealedNode {
+    config: Arc<Config>,
+    /// The reason why the node is sealed, for its status.
+    why: Mutex<String>,
+    attempts: Arc<Attempts>,
+    /// Shares that were given so far, each found right.
+    shares: Mutex<Shares>,
+    /// Lines on clients that were refused.
+    refusals: LogLines,
+    opened: mpsc::Sender<Barrier>,
+}
+
+impl SealedNode {
+    fn say(&self, why: String) {
+        let mut said = lock(&self.why);
+        if *said != why {
+            tracing::warn!(why, "the node stays sealed");
+            *said = why;
+        }
+    }
+
+    /// All of it for root, and for others how the shares stand.
+    fn status(&self, client: &ClientIdentity, sealed: bool) -> pb::SealStatusResponse {
+        let (given, needed) = lock(&self.shares).count();
+        let (shares_given, shares_needed) = (u32::try_from(given).unwrap_or(u32::MAX), needed.into());
+        let node = self.config.node.id.0;
+        let of_all =
+            pb::SealStatusResponse { node, sealed, shares_given, shares_needed, ..pb::SealStatusResponse::default() };
+        if !self.is_root(client) {
+            return of_all;
+        }
+        let (providers, barrier_term) = match keyring(&self.config) {
+            Ok(keyring) => {
+                let providers = keyring.providers().map(|name| provider(keyring::facts(&keyring, name)));
+                (providers.collect(), keyring.newest_term())
+            }
+            Err(error) => {
+                self.say(format!("{error:#}"));
+                (Vec::new(), 0)
+            }
+        };
+        pb::SealStatusResponse {
+            providers,
+            barrier_term,
+            peer_unseal: self.config.keys.peer_unseal,
+            members: self.members(),
+            why: if sealed { lock(&self.why).clone() } else { String::new() },
+            ..of_all
+        }
+    }
+
+    /// The client ports of the members that the node has known last.
+    fn members(&self) -> Vec<pb::ClientPort> {
+        let known = known_peers::read(&self.config.node.data_dir, &self.config.peer.dial);
+        known.clients.into_iter().map(|(id, address)| pb::ClientPort { id: id.0, address }).collect()
+    }
+
+    fn is_root(&self, client: &ClientIdentity) -> bool {
+        let config = &self.config;
+        root_certificates::is_root(&config.keys.keyring, config.cluster.id, client).unwrap_or_else(|error| {
+            self.say(format!("nobody counts as root: {error:#}"));
+            false
+        })
+    }
+
+    /// Takes an operator's credential, and returns whether the node is open now. A failure takes its time.
+    async fn take(&self, attempt: Attempt, credential: Option<pb::credential::Credential>) -> Result<bool, String> {
+        let begun = Instant::now();
+        let tried = self.tried(&attempt, credential).await;
+        let taken = tried.and_then(|barrier| match barrier {
+            Some(barrier) => {
+                self.unmark()?;
+                // A second one has come too late, which is as good.
+                let _already = self.opened.try_send(barrier);
+                Ok(true)
+            }
+            None => Ok(false),
+        });
+        if taken.is_err() {
+            tokio::time::sleep(FAILED_ATTEMPT.saturating_sub(begun.elapsed())).await;
+        }
+        taken
+    }
+
+    async fn tried(
+        &self,
+        attempt: &Attempt,
+        credential: Option<pb::credential::Credential>,
+    ) -> Result<Option<Barrier>, String> {
+        use pb::credential::Credential;
+        match credential {
+            None => unattended(&self.config).await.map(Some),
+            Some(Credential::Passphrase(passphrase)) => {
+                let passphrase = Plaintext::new(passphrase);
+                let _turn = attempt.turn().await;
+                self.open(vec![Given::Passphrase(passphrase)]).await.map(Some)
+            }
+            Some(Credential::Share(share)) => match self.take_share(&Zeroizing::new(share))? {
+                Some(enough) => {
+                    let given = enough.iter().map(|share| Given::Share(share.to_text())).collect();
+                    self.open(given).await.map(Some)
+                }
+                None => Ok(None),
+            },
+        }
+    }
+
+    /// Takes a share. Once there are enough, returns all of them; they are kept no longer, whatever becomes of them.
+    ///
+    /// # Correctness
+    /// A share that was not dealt takes no place: who has none can neither use up nor block those of others.
+    fn take_share(&self, text: &str) -> Result<Option<Vec<Share>>, String> {
+        let share = Share::parse(text).map_err(|error| format!("the share {error}"))?;
+        let keyring = keyring(&self.config).map_err(|error| format!("{error:#}"))?;
+        share.check(&keyring).map_err(|error| error.to_string())?;
+        lock(&self.shares).take(share, &keyring)
+    }
+
+    fn warn_of_refusal(&self, client: &ClientIdentity, why: &str) {
+        if let Some(left_out) = self.refusals.admit() {
+            tracing::warn!(?client, why, left_out, "a client was refused");
+        }
+    }
+
+    fn only_root(&self, client: &ClientIdentity, why: &'static str) -> Status {
+        self.warn_of_refusal(client, why);
+        failed(&ApiError::new(ErrorCode::AccessDenied, why))
+    }
+
+    async fn open(&self, given: Vec<Given>) -> Result<Barrier, String> {
+        let config = self.config.clone();
+        let opened = tokio::task::spawn_blocking(move || {
+            let keyring = keyring(&config).map_err(|error| format!("{error:#}"))?;
+            let at_hand = AtHand::given(&keyring, &given)?;
+            let opened = keyring.unseal(&at_hand.refs()).map_err(|error| with_causes(&error))?;
+            Ok(opened.barrier)
+        });
+        opened.await.map_err(|error| error.to_string())?
+    }
+
+    /// From here on the node may be unsealed by itself again.
+    fn unmark(&self) -> Result<(), String> {
+        let marker = keyring::marker(&self.config.node.data_dir);
+        if !marker.exists() {
+            return Ok(());
+        }
+        files::remove(&marker).map_err(|error| format!("{error:#}"))
+    }
+}
+
+/// A provider, on the wire.
+fn provider(ProviderFacts { id, shares, added }: ProviderFacts) -> pb::Provider {
+    let kind = match id.kind {
+        ProviderKind::Keyfile => pb::ProviderKind::Keyfile,
+        ProviderKind::Passphrase => pb::ProviderKind::Passphrase,
+        ProviderKind::Shamir => pb::ProviderKind::Shamir,
+        ProviderKind::Pkcs11 => pb::ProviderKind::Pkcs11,
+    };
+    let (shares_needed, shares) = shares.map(|(needed, dealt)| (needed.into(), dealt.into())).unzip();
+    pb::Provider { kind: kind.into(), id: id.id, shares_needed, shares, added_ms: added.map(Timestamp::as_millis) }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+struct Front(Arc<SealedNode>);
+
+fn failed(error: &ApiError) -> Status {
+    proto::to_wire_error(error, &Uuid::new_v4().to_string())
+}
+
+fn sealed<T>() -> Result<T, Status> {
+    Err(failed(&ApiError::new(ErrorCode::ServiceUnavailable, SEALED)))
+}
+
+/// Refuses clients without a certificate of the cluster. Every other client may ask, and give a credential: only the
+/// credential counts.
+fn must_be_known<T>(request: &tonic::Request<T>) -> Result<&ClientIdentity, Status> {
+    let connection = request.extensions().get::<ConnectionInfo>();
+    let client = connection.and_then(|connection| connection.client_identity.as_ref());
+    client.ok_or_else(|| failed(&ErrorCode::MissingAuthenticationToken.into()))
+}
+
+#[tonic::async_trait]
+impl Seal for Front {
+    async fn seal_status(
+        &self,
+        request: tonic::Request<pb::SealStatusRequest>,
+    ) -> Result<Response<pb::SealStatusResponse>, Status> {
+        let client = must_be_known(&request)?;
+        Ok(Response::new(self.0.status(client, true)))
+    }
+
+    async fn unseal(
+        &self,
+        request: tonic::Request<pb::UnsealRequest>,
+    ) -> Result<Response<pb::SealStatusResponse>, Status> {
+        let client = must_be_known(&request)?.clone();
+        let credential = request.into_inner().credential;
+        let credential = credential.and_then(|mut message| message.credential.take());
+        // An attempt without a credential uses the node's own keyfile or token. That could go against an operator who
+        // has sealed the node.
+        if credential.is_none() && !self.0.is_root(&client) {
+            return Err(self.0.only_root(&client, "without a passphrase or shares, only root may unseal a node"));
+        }
+        let refused = |why: String| failed(&ApiError::new(ErrorCode::InvalidRequest, why));
+        let attempt = self.0.attempts.begin(&client).map_err(refused)?;
+        // The client may disconnect. Its attempt goes on, keeps its place, and takes its time.
+        let node = self.0.clone();
+        let taken = tokio::spawn(async move { node.take(attempt, credential).await }).await;
+        match taken.map_err(|error| error.to_string()).flatten() {
+            Ok(unsealed) => {
+                if unsealed {
+                    tracing::warn!(?client, "a client has unsealed the node");
+                }
+                Ok(Response::new(self.0.status(&client, !unsealed)))
+            }
+            Err(why) => {
+                self.0.warn_of_refusal(&client, &why);
+                Err(refused(why))
+            }
+        }
+    }
+
+    /// Marks the node as sealed by an operator; it is sealed already.
+    async fn seal(&self, request: tonic::Request<pb::SealRequest>) -> Result<Response<pb::SealResponse>, Status> {
+        let client = must_be_known(&request)?.clone();
+        if !self.0.is_root(&client) {
+            return Err(self.0.only_root(&client, "the node is sealed, and only root may have it stay so"));
+        }
+        let data_dir = self.0.config.node.data_dir.clone();
+        let marked = tokio::task::spawn_blocking(move || keyring::mark(&data_dir)).await.map_err(io::Error::other);
+        let error = marked.flatten().err().map(|error| format!("the seal cannot be kept: {error}"));
+        if error.is_none() {
+            self.0.say(BY_AN_OPERATOR.to_owned());
+        }
+        let node = pb::NodeSealed { id: self.0.config.node.id.0, error: error.unwrap_or_default() };
+        Ok(Response::new(pb::SealResponse { nodes: vec![node] }))
+    }
+
+    async fn change_keyring(
+        &self,
+        _: tonic::Request<pb::ChangeKeyringRequest>,
+    ) -> Result<Response<pb::ChangeKeyringResponse>, Status> {
+        sealed()
+    }
+
+    async fn verify_providers(
+        &self,
+        _: tonic::Request<pb::VerifyProvidersRequest>,
+    ) -> Result<Response<pb::VerifyProvidersResponse>, Status> {
+        sealed()
+    }
+}
+
+fn app(node: &Arc<SealedNode>, stopping: &CancellationToken) -> Router {
+    let seal = SealServer::new(Front(node.clone())).max_decoding_message_size(limits::REQUEST_BODY_BYTES);
+    let seal = tonic::service::Routes::new(seal).into_axum_router();
+    Router::new()
+        .route("/healthz", get(|| async { "ok\nsealed\n" }))
+        .route("/readyz", get(|| async { (StatusCode::SERVICE_UNAVAILABLE, "sealed\n") }))
+        .route("/metrics", get(|| async { crate::metrics::text(true) }))
+        .merge(crate::health::grpc_service::routes(|| false, stopping))
+        .fallback(move |request: Request| {
+            let seal = seal.clone();
+            async move {
+                let is_grpc = is_grpc(&request);
+                if is_grpc && request.uri().path().starts_with(SEAL_SERVICE) {
+                    return seal.oneshot(request).await.into_response();
+                }
+                refused(&ApiError::new(ErrorCode::ServiceUnavailable, SEALED), is_grpc)
+            }
+        })
+}
+
+#[cfg(test)]
+mod tests {
+    use key_service::{Passphrase, PassphraseCost, RootKeyProvider, Shamir};
+    use types::ClusterId;
+
+    use super::*;
+    use crate::config::example_in;
+
+    const PASSPHRASE: &[u8] = b"correct horse battery";
+
+    struct World {
+        front: Front,
+        opened: mpsc::Receiver<Barrier>,
+        cluster: ClusterId,
+        _dir: tempfile::TempDir,
+    }
+
+    impl World {
+        /// A node that is sealed, with a keyring of that provider.
+        fn of(provider: &dyn RootKeyProvider) -> Self {
+            let dir = tempfile::tempdir().unwrap();
+            let config = Arc::new(example_in(dir.path()));
+            let cluster = config.cluster.id;
+            let (keyring, _) = Keyring::create(cluster, &[provider], Timestamp::from_millis(1)).unwrap();
+            keyring.store(&config.keys.keyring).unwrap();
+            let (sender, opened) = mpsc::channel(1);
+            let node = SealedNode {
+                config,
+                why: Mutex::new("nobody has come".to_owned()),
+                attempts: Arc::default(),
+                shares: Mutex::default(),
+                refusals: LogLines::default(),
+                opened: sender,
+            };
+            Self { front: Front(Arc::new(node)), opened, cluster, _dir: dir }
+        }
+
+        fn root(&self) -> ClientIdentity {
+            ClientIdentity::root(self.cluster, "123456789012".parse().unwrap())
+        }
+
+        async fn unseal(
+            &self,
+            client: &ClientIdentity,
+            credential: Option<pb::credential::Credential>,
+        ) -> Result<pb::SealStatusResponse, Status> {
+            let request = by(client, asked(credential));
+            self.front.unseal(request).await.map(Response::into_inner)
+        }
+
+        /// Begins an attempt, and goes away.
+        async fn unseal_and_leave(&self, client: &ClientIdentity, credential: Option<pb::credential::Credential>) {
+            let (front, request) = (Front(self.front.0.clone()), by(client, asked(credential)));
+            let left = tokio::spawn(async move { front.unseal(request).await });
+            tokio::task::yield_now().await;
+            left.abort();
+            assert!(left.await.unwrap_err().is_cancelled());
+        }
+    }
+
+    fn by<T>(client: &ClientIdentity, message: T) -> tonic::Request<T> {
+        let mut request = tonic::Request::new(message);
+        request.extensions_mut().insert(ConnectionInfo {
+            peer_addr: ([127, 0, 0, 1], 1).into(),
+            peer_identity: None,
+            client_identity: Some(client.clone()),
+            leaf: None,
+            tls: None,
+            leaving: net::Leaving::default(),
+        });
+        request
+    }
+
+    fn asked(credential: Option<pb::credential::Credential>) -> pb::UnsealRequest {
+        pb::UnsealRequest { credential: credential.map(|credential| pb::Credential { credential: Some(credential) }) }
+    }
+
+    fn nobody() -> ClientIdentity {
+        ClientIdentity::parse("spiffe://corp/billing").unwrap()
+    }
+
+    fn passphrase(text: &[u8]) -> Option<pb::credential::Credential> {
+        Some(pb::credential::Credential::Passphrase(text.to_vec()))
+    }
+
+    fn share(share: &Share) -> Option<pb::credential::Credential> {
+        Some(pb::credential::Credential::Share(share.to_text().to_string()))
+    }
+
+    fn world_with_passphrase() -> World {
+        let bytes = Zeroizing::new(PASSPHRASE.to_vec());
+        World::of(&Passphrase::new(Passphrase::draw_id(), bytes, PassphraseCost::FLOOR).unwrap())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_attempt_whose_client_has_gone_keeps_its_place_and_takes_its_time() {
+        let mut world = world_with_passphrase();
+        let begun = Instant::now();
+        world.unseal_and_leave(&nobody(), passphrase(b"incorrect horse")).await;
+        let refused = world.unseal(&nobody(), passphrase(PASSPHRASE)).await.unwrap_err();
+        assert!(refused.message().contains("another attempt of this client is under way"), "{refused:?}");
+        let attempts = world.front.0.attempts.clone();
+        while attempts.begin(&nobody()).is_err() {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+        // Virtual time, which stands still while the passphrase is tried.
+        assert!(begun.elapsed() >= FAILED_ATTEMPT, "{:?}", begun.elapsed());
+        // Another client is not held up by it.
+        let opened = world.unseal(&world.root(), passphrase(PASSPHRASE)).await.unwrap();
+        assert!(!opened.sealed && world.opened.try_recv().is_ok());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn one_that_opens_does_so_without_its_client() {
+        let mut world = world_with_passphrase();
+        world.unseal_and_leave(&nobody(), passphrase(PASSPHRASE)).await;
+        assert!(world.opened.recv().await.is_some());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_share_that_was_not_dealt_takes_no_place_and_uses_none_up() {
+        let (shamir, shares) = Shamir::deal(3, 5).unwrap();
+        let mut world = World::of(&shamir);
+        let (_, foreign) = Shamir::deal(3, 5).unwrap();
+        let given = |status: pb::SealStatusResponse| (status.sealed, status.shares_given, status.shares_needed);
+        assert_eq!(given(world.unseal(&world.root(), share(&shares[0])).await.unwrap()), (true, 1, 3));
+        for foreign in &foreign {
+            let refused = world.unseal(&nobody(), share(foreign)).await.unwrap_err();
+            assert!(refused.message().contains("and the keyring has no such set"), "{refused:?}");
+        }
+        let again = world.unseal(&nobody(), share(&shares[0])).await.unwrap_err();
+        assert!(again.message().contains("share 1 was given already"), "{again:?}");
+        assert_eq!(given(world.unseal(&nobody(), share(&shares[4])).await.unwrap()), (true, 2, 3));
+        assert_eq!(given(world.unseal(&world.root(), share(&shares[2])).await.unwrap()), (false, 0, 0));
+        assert!(world.opened.try_recv().is_ok());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_root_is_told_what_is_no_use_to_others_and_seals_what_is_sealed() {
+        let world = world_with_passphrase();
+        let peers = world.front.0.config.node.data_dir.join("peers.json");
+        std::fs::write(peers, r#"{"members":{"2":"n2:7401"},"clients":{"2":"n2:7400"},"terms":{}}"#).unwrap();
+        let status = async |client: &ClientIdentity| {
+            let request = by(client, pb::SealStatusRequest {});
+            world.front.seal_status(request).await.unwrap().into_inner()
+        };
+        let told = status(&world.root()).await;
+        assert_eq!((told.providers.len(), told.barrier_term, told.why.as_str()), (1, 1, "nobody has come"));
+        assert_eq!(told.members, [pb::ClientPort { id: 2, address: "n2:7400".to_owned() }]);
+        let expected = pb::SealStatusResponse { node: 1, sealed: true, ..pb::SealStatusResponse::default() };
+        assert_eq!(status(&nobody()).await, expected);
+        let other_cluster = ClientIdentity::root(ClusterId([9; 16]), "123456789012".parse().unwrap());
+        assert_eq!(status(&other_cluster).await, expected);
+
+        let marker = keyring::marker(&world.front.0.config.node.data_dir);
+        let refused = world.front.seal(by(&nobody(), pb::SealRequest {})).await.unwrap_err();
+        assert_eq!(refused.code(), tonic::Code::PermissionDenied);
+        assert!(!marker.exists());
+        let refused = world.unseal(&nobody(), None).await.unwrap_err();
+        assert_eq!(refused.code(), tonic::Code::PermissionDenied);
+        let sealed = world.front.seal(by(&world.root(), pb::SealRequest {})).await.unwrap().into_inner();
+        assert_eq!(sealed.nodes, [pb::NodeSealed { id: 1, error: String::new() }]);
+        assert!(marker.exists());
+        assert_eq!(status(&world.root()).await.why, BY_AN_OPERATOR);
+        // The operator's word ends with the operator's passphrase.
+        world.unseal(&nobody(), passphrase(PASSPHRASE)).await.unwrap();
+        assert!(!marker.exists());
+    }
+}

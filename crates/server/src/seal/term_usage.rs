@@ -1,0 +1,327 @@
+//! The number of records that were sealed under a barrier term, over restarts, and the term that the data needs.
+//!
+//! The barrier counts in memory. A higher number is on disk before the barrier reaches it, and a start goes on from
+//! that number. So a node never counts fewer records than it has sealed, and a start costs [`AHEAD`] records at most. A
+//! term of which nothing is written down began within [`LOOK_EVERY`] before the last end.
+//!
+//! Beside the count stands the newest term that the last checkpoint is sealed under. A start compares the keyring with
+//! it before it opens or changes anything, so that an older keyring is named as such and not taken for damage. A
+//! keyring that ends with that term is enough: the log hands on the newer ones. The term is written down before a
+//! checkpoint is sealed under it.
+
+use std::fs::{File, OpenOptions};
+use std::io;
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use consensus::Replica;
+use files::Access;
+use key_service::{Barrier, Keyring};
+use serde::{Deserialize, Serialize};
+
+use crate::startup::diagnosis;
+
+/// Records that are counted in advance.
+const AHEAD: u64 = 1 << 22;
+/// Pause between two looks at the count. Far fewer than [`AHEAD`] records are sealed in that time.
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// Bytes of the file that are read.
+const MAX_BYTES: u64 = 4 << 10;
+
+/// Content of the file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Reserved {
+    term: u32,
+    records: u64,
+    /// The newest term that the last checkpoint is sealed under. A keyring that ends with it leads to the later ones,
+    /// which the log hands on. Files of older versions lack it; there it counts as `term`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    needed: Option<u32>,
+}
+
+/// The count of the active term of a barrier.
+pub(crate) struct TermCount {
+    path: PathBuf,
+    barrier: Arc<Barrier>,
+    /// Locked while the file is replaced.
+    counted: Mutex<Counted>,
+}
+
+/// Numbers that the file has, or is about to have.
+struct Counted {
+    reserved: Reserved,
+    /// The count of a newer term than the keyring holds, which the log is about to hand on.
+    newer: Option<Reserved>,
+}
+
+fn path(data_dir: &Path) -> PathBuf {
+    data_dir.join("term-count.json")
+}
+
+/// Refuses a keyring that lacks terms which the data is sealed under. It reads one file and changes nothing.
+///
+/// # Errors
+/// With the file that has to be copied.
+pub(crate) fn must_have_terms(data_dir: &Path, keyring: &Path, newest_term: u32) -> anyhow::Result<()> {
+    let needed = read(&path(data_dir)).map_or(0, |reserved| reserved.needed.unwrap_or(reserved.term));
+    anyhow::ensure!(needed <= newest_term, diagnosis::older_keyring(keyring, needed));
+    Ok(())
+}
+
+/// Removes the count, which was of another node.
+///
+/// # Errors
+/// When it cannot be removed.
+pub(crate) fn forget(data_dir: &Path) -> anyhow::Result<()> {
+    let path = path(data_dir);
+    if path.exists() { files::remove(&path) } else { Ok(()) }
+}
+
+impl TermCount {
+    /// Has the barrier count go on from the highest number that it can have reached, and reserves the next ones. It
+    /// must run before anything is sealed.
+    ///
+    /// # Errors
+    /// When it cannot be written down, except for want of space: a node starts on a full disk.
+    pub(crate) fn resume(data_dir: &Path, barrier: Arc<Barrier>) -> anyhow::Result<Self> {
+        let path = path(data_dir);
+        let (term, before) = (barrier.active_term(), read(&path));
+        let counted = before.filter(|reserved| reserved.term == term);
+        barrier.count_from(term, counted.map_or(AHEAD, |reserved| reserved.records));
+        let needed = before.map(|reserved| reserved.needed.unwrap_or(reserved.term));
+        let newer = before.filter(|reserved| reserved.term > term);
+        let counted = Counted { reserved: Reserved { term, records: 0, needed }, newer };
+        let count = Self { path, barrier, counted: Mutex::new(counted) };
+        if newer.is_some() {
+            return Ok(count);
+        }
+        match count.reserve(&mut count.lock(), needed) {
+            Err(error) if files::is_out_of_space(&error) => {
+                tracing::warn!(error = format!("{error:#}"), "the count of the barrier term is written down later");
+            }
+            reserved => reserved?,
+        }
+        Ok(count)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Counted> {
+        self.counted.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Keeps the file ahead of the count and abreast of the checkpoints, for ever.
+    pub(crate) async fn keep(self: Arc<Self>, replica: Replica) {
+        loop {
+            tokio::time::sleep(LOOK_EVERY).await;
+            let (count, replica) = (self.clone(), replica.clone());
+            let Ok(written) = tokio::task::spawn_blocking(move || count.look(&replica)).await else { return };
+            if let Err(error) = written {
+                tracing::warn!(error = format!("{error:#}"), "the count of the barrier term cannot be written down");
+            }
+        }
+    }
+
+    fn look(&self, replica: &Replica) -> anyhow::Result<()> {
+        let mut counted = self.lock();
+        if !self.has_taken_newer(&mut counted) {
+            return Ok(());
+        }
+        let needed = self.needed(&counted, replica);
+        if !self.is_short(&counted) && needed == counted.reserved.needed {
+            return Ok(());
+        }
+        self.reserve(&mut counted, needed)
+    }
+
+    /// Writes down that a checkpoint may need the active term, unless that is known.
+    ///
+    /// # Errors
+    /// When it cannot be written down.
+    pub(crate) fn seals_checkpoint(&self) -> anyhow::Result<()> {
+        let mut counted = self.lock();
+        let active = Some(self.barrier.active_term());
+        if !self.has_taken_newer(&mut counted) || counted.reserved.needed >= active {
+            return Ok(());
+        }
+        self.reserve(&mut counted, active)
+    }
+
+    /// Has the count of a newer term go on once that term is active; false until then.
+    fn has_taken_newer(&self, counted: &mut Counted) -> bool {
+        let active = self.barrier.active_term();
+        if counted.newer.is_some_and(|newer| newer.term > active) {
+            return false;
+        }
+        if let Some(newer) = counted.newer.take() {
+            self.barrier.count_from(newer.term, newer.records);
+        }
+        true
+    }
+
+    /// The term that the last checkpoint is sealed under at least: that of the state's keyring, once the checkpoint
+    /// holds it.
+    fn needed(&self, counted: &Counted, replica: &Replica) -> Option<u32> {
+        let noted = counted.reserved.needed;
+        if noted == Some(self.barrier.active_term()) {
+            return noted;
+        }
+        let published = replica.local_state();
+        let Some(keyring) = published.state.keyring() else { return noted.or(Some(self.barrier.oldest_term())) };
+        if replica.status().checkpoint < keyring.index {
+            return noted;
+        }
+        Keyring::decode(&keyring.sealed).map_or(noted, |keyring| noted.max(Some(keyring.newest_term())))
+    }
+
+    /// Returns whether another term is active, or half of the reserved numbers are used up.
+    fn is_short(&self, counted: &Counted) -> bool {
+        let Reserved { term, records, .. } = counted.reserved;
+        term != self.barrier.active_term() || self.barrier.sealed_by_active_term() + AHEAD / 2 > records
+    }
+
+    fn reserve(&self, counted: &mut Counted, needed: Option<u32>) -> anyhow::Result<()> {
+        let term = self.barrier.active_term();
+        let records = self.barrier.sealed_by_active_term().saturating_add(AHEAD);
+        let reserved = Reserved { term, records, needed };
+        let bytes = serde_json::to_vec(&reserved)?;
+        match files::replace(&self.path, Access::Private, &bytes) {
+            // A new file needs space, and the old one has a block of its own.
+            Err(error) if files::is_out_of_space(&error) => overwrite(&self.path, &bytes).map_err(|_| error)?,
+            replaced => replaced?,
+        }
+        counted.reserved = reserved;
+        Ok(())
+    }
+}
+
+/// Writes over the content of a file, which has less than a sector, so that a crash leaves the old content or the new
+/// one.
+fn overwrite(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    let file = OpenOptions::new().write(true).open(path)?;
+    let length = usize::try_from(file.metadata()?.len()).unwrap_or(0).max(bytes.len());
+    let mut padded = bytes.to_vec();
+    padded.resize(length, b' ');
+    file.write_all_at(&padded, 0)?;
+    File::sync_all(&file)
+}
+
+fn read(path: &Path) -> Option<Reserved> {
+    let is_small = std::fs::metadata(path).is_ok_and(|metadata| metadata.len() <= MAX_BYTES);
+    is_small.then(|| serde_json::from_slice(&std::fs::read(path).ok()?).ok()).flatten()
+}
+
+#[cfg(test)]
+mod tests {
+    use key_service::Keyfile;
+    use storage::SealedKind;
+    use types::{ClusterId, Timestamp};
+
+    use super::*;
+
+    fn barrier() -> Arc<Barrier> {
+        Arc::new(Barrier::ephemeral(ClusterId([7; 16])))
+    }
+
+    #[test]
+    fn a_count_never_goes_back_over_restarts() {
+        let dir = tempfile::tempdir().unwrap();
+        let (mut highest, mut sealed) = (0, 0);
+        for _ in 0..4 {
+            let barrier = barrier();
+            let count = TermCount::resume(dir.path(), barrier.clone()).unwrap();
+            assert!(barrier.sealed_by_active_term() >= highest + sealed, "less than was sealed");
+            assert!(!count.is_short(&count.lock()));
+            for _ in 0..10 {
+                barrier.seal(SealedKind::LogPayload, b"", b"");
+            }
+            sealed += 10;
+            highest = barrier.sealed_by_active_term();
+        }
+        assert!(highest <= 5 * AHEAD, "{highest}");
+    }
+
+    #[test]
+    fn the_count_of_a_term_that_the_keyring_lacks_yet_is_kept() {
+        let dir = tempfile::tempdir().unwrap();
+        let newer = "{\"term\":2,\"records\":5}";
+        std::fs::write(path(dir.path()), newer).unwrap();
+        let count = TermCount::resume(dir.path(), barrier()).unwrap();
+        assert!(!count.has_taken_newer(&mut count.lock()));
+        count.seals_checkpoint().unwrap();
+        assert_eq!(std::fs::read_to_string(&count.path).unwrap(), newer);
+    }
+
+    #[test]
+    fn a_term_of_which_nothing_is_known_counts_as_used() {
+        let dir = tempfile::tempdir().unwrap();
+        for text in ["", "{}", "{\"term\":0,\"records\":5}"] {
+            std::fs::write(dir.path().join("term-count.json"), text).unwrap();
+            let barrier = barrier();
+            TermCount::resume(dir.path(), barrier.clone()).unwrap();
+            assert_eq!(barrier.sealed_by_active_term(), AHEAD, "{text}");
+        }
+    }
+
+    #[test]
+    fn more_is_reserved_before_it_is_used_up() {
+        let dir = tempfile::tempdir().unwrap();
+        let barrier = barrier();
+        let count = TermCount::resume(dir.path(), barrier.clone()).unwrap();
+        barrier.count_from(1, AHEAD / 2 + 1);
+        assert!(count.is_short(&count.lock()));
+        count.reserve(&mut count.lock(), None).unwrap();
+        assert!(!count.is_short(&count.lock()));
+        let reserved = read(&count.path).unwrap();
+        assert_eq!(reserved.records, barrier.sealed_by_active_term() + AHEAD);
+    }
+
+    #[test]
+    fn a_keyring_without_the_terms_of_the_data_is_refused_and_one_that_leads_to_them_is_not() {
+        let dir = tempfile::tempdir().unwrap();
+        let look = |newest_term| must_have_terms(dir.path(), Path::new("/d/keyring"), newest_term);
+        look(1).unwrap();
+        let write = |text: &str| std::fs::write(path(dir.path()), text).unwrap();
+        write("{\"term\":3,\"records\":5}");
+        let refused = look(2).unwrap_err().to_string();
+        assert!(
+            refused.contains("older than the data: /d/keyring lacks barrier term 3") && refused.contains("scp "),
+            "{refused}"
+        );
+        look(3).unwrap();
+        write("{\"term\":3,\"records\":5,\"needed\":2}");
+        look(2).unwrap();
+        assert!(look(1).is_err());
+    }
+
+    #[test]
+    fn a_checkpoint_is_not_sealed_under_a_term_before_the_start_knows_that_it_needs_it() {
+        let dir = tempfile::tempdir().unwrap();
+        let keyfile = Keyfile::create(dir.path().join("keyfile")).unwrap();
+        let now = Timestamp::from_millis(1);
+        let (mut keyring, first) = Keyring::create(ClusterId([7; 16]), &[&keyfile], now).unwrap();
+        let barrier = Arc::new(first.barrier);
+        let count = TermCount::resume(dir.path(), barrier.clone()).unwrap();
+        let look = |newest_term| must_have_terms(dir.path(), Path::new("/d/keyring"), newest_term);
+        count.seals_checkpoint().unwrap();
+        look(1).unwrap();
+        barrier.adopt(&keyring.add_term(&first.root, now).unwrap());
+        // The log leads to the new term, until a checkpoint takes its place.
+        look(1).unwrap();
+        count.seals_checkpoint().unwrap();
+        assert!(look(1).is_err());
+        look(2).unwrap();
+    }
+
+    #[test]
+    fn what_is_written_over_a_longer_text_is_read() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = path(dir.path());
+        std::fs::write(&path, "{\"term\":3,\"records\":500000,\"needed\":2}").unwrap();
+        for records in [5, u64::MAX] {
+            let reserved = Reserved { term: 3, records, needed: None };
+            overwrite(&path, &serde_json::to_vec(&reserved).unwrap()).unwrap();
+            assert_eq!(read(&path), Some(reserved));
+        }
+    }
+}

@@ -1,0 +1,56 @@
+//! Room for a start on a full disk: a file that a node gives up before it writes anything, and makes again once it
+//! runs.
+//!
+//! A start replaces small files, and a new file needs space before the old one gives up its own.
+
+use std::fs::{self, OpenOptions};
+use std::io::{self, Write};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+
+/// Bytes of the file: what a start writes beside the log, generously.
+const BYTES: usize = 4 << 20;
+
+fn path(data_dir: &Path) -> PathBuf {
+    data_dir.join("room")
+}
+
+/// Gives the room up.
+pub(crate) fn give_up(data_dir: &Path) {
+    match fs::remove_file(path(data_dir)) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => {
+            tracing::warn!(%error, "the room for a start on a full disk cannot be used");
+        }
+        _ => {}
+    }
+}
+
+/// Makes the file again. Where there is no space for it, nothing is left of it, and what there is serves the next
+/// start.
+pub(crate) fn keep(data_dir: &Path) {
+    let path = path(data_dir);
+    let write = || -> io::Result<()> {
+        let mut file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&path)?;
+        file.write_all(&vec![0; BYTES])?;
+        file.sync_all()
+    };
+    if let Err(error) = write() {
+        tracing::warn!(%error, "there is no room to be kept for a start on a full disk");
+        give_up(data_dir);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_room_is_taken_and_given_up() {
+        let dir = tempfile::tempdir().unwrap();
+        keep(dir.path());
+        assert_eq!(fs::metadata(path(dir.path())).unwrap().len(), BYTES as u64);
+        give_up(dir.path());
+        give_up(dir.path());
+        assert!(!path(dir.path()).exists());
+    }
+}

@@ -1,0 +1,66 @@
+//! `server --check`: runs a start up to the point where it would write something, and reports the result.
+
+use std::io::{self, ErrorKind};
+use std::net::SocketAddr;
+use std::time::SystemTime;
+
+use anyhow::ensure;
+use state::{Level, Levels};
+use types::NodeId;
+
+use super::bootstrap;
+use super::validation::Prepared;
+use crate::listeners::{CLIENT_PORT, METRICS_PORT, PEER_PORT, bind, console};
+use crate::seal::sealed;
+
+/// The findings of a successful check.
+#[derive(Debug)]
+pub struct CheckReport {
+    pub node: NodeId,
+    /// Problems that do not prevent startup.
+    pub warnings: Vec<String>,
+    /// The cluster version of the data directory, if it has data.
+    pub level: Option<Level>,
+    /// The cluster versions that the node supports.
+    pub levels: Levels,
+}
+
+/// Reports whether the node can start and all of its settings can work.
+///
+/// # Errors
+/// The defects of the configuration, or the reason why the node would stay sealed or could not bind a port.
+pub(crate) async fn run(prepared: Prepared, levels: Levels) -> anyhow::Result<CheckReport> {
+    let Prepared { config, keeper, defects, mut warnings, .. } = prepared;
+    let defects: Vec<String> = defects.iter().map(|defect| format!("{defect:#}")).collect();
+    ensure!(defects.is_empty(), "{}", defects.join("; "));
+    let level = consensus::level_of_data(&config.node.data_dir)?;
+    match sealed::first_attempt(&config).await? {
+        Ok(barrier) => bootstrap::check(&barrier, config.cluster.bootstrap_file.as_deref())?,
+        Err(why) => ensure!(sealed::needs_an_operator(&config)?, "the node stays sealed: {why}"),
+    }
+    warnings.extend(keeper.certificates().doubts(SystemTime::now()));
+    let ports = [(CLIENT_PORT, config.client.listen), (PEER_PORT, config.peer.listen)];
+    let metrics = config.metrics.listen.map(|address| (METRICS_PORT, address));
+    let console = config.console.as_ref().map(|console| (console::NAME, console.listen));
+    for (name, address) in ports.into_iter().chain(metrics).chain(console) {
+        warnings.extend(in_use(name, address)?);
+    }
+    Ok(CheckReport { node: config.node.id, warnings, level, levels })
+}
+
+/// Binds a port and releases it. Returns a warning if the port is in use, perhaps by this very node.
+///
+/// # Errors
+/// This machine does not have the address, or this user may not bind the port.
+fn in_use(name: &'static str, address: SocketAddr) -> anyhow::Result<Option<String>> {
+    let is_in_use = |error: &anyhow::Error| {
+        error.chain().filter_map(|cause| cause.downcast_ref::<io::Error>()).any(|it| it.kind() == ErrorKind::AddrInUse)
+    };
+    match bind(address) {
+        Ok(_) => Ok(None),
+        Err(error) if is_in_use(&error) => {
+            Ok(Some(format!("{name} {address} is in use, which is right only while this node runs")))
+        }
+        Err(error) => Err(error.context(name)),
+    }
+}

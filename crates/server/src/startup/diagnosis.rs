@@ -1,0 +1,118 @@
+//! The message for a node that cannot start with its data: the reason, where it lies, and the way out.
+
+use std::path::{Path, PathBuf};
+
+use consensus::StartError;
+use storage::StateStoreError;
+use storage::log::LogError;
+use types::report::with_causes;
+
+const WAY_OUT: &str = "Nothing that the cluster acknowledged is lost while a majority of nodes is whole. Do not repair \
+                       or delete anything in it: give the machine a node with a new id, which `conclave server \
+                       --rejoin` starts beside the old data; see \"Replace a node\" in deploy/README.md";
+
+/// Refusals of the system while the data is whole. The engine has no kinds of errors, so they are known by their texts.
+const REFUSALS: [(&str, &str); 3] = [
+    ("Permission denied", "the user of this process may not use all files in it; `chown -R USER: DIRECTORY` helps"),
+    ("No space left on device", "its disk is full. Free some space and start the node again"),
+    ("Read-only file system", "its disk is read-only"),
+];
+
+/// The message on a keyring that lacks a barrier term which the data is sealed under.
+pub(crate) fn older_keyring(keyring: &Path, needed: u32) -> String {
+    let keyring = keyring.display();
+    format!(
+        "this keyring is older than the data: {keyring} lacks barrier term {needed}. The data is whole. \
+         Copy `keyring` from another node: `scp NODE:{keyring} {keyring}`, then start this one again"
+    )
+}
+
+/// Names the reason and the way out.
+pub(crate) fn not_started(error: StartError, data_dir: &Path, keyring: &Path) -> anyhow::Error {
+    let text = with_causes(&error);
+    // The stores take what they cannot open for damage.
+    if let Some(term) = lacking_term(&text) {
+        return anyhow::anyhow!("the node cannot start: {}", older_keyring(keyring, term));
+    }
+    let why = reason(&error, &text, data_dir);
+    anyhow::Error::new(error).context(format!("the node cannot start{why}"))
+}
+
+fn reason(error: &StartError, text: &str, data_dir: &Path) -> String {
+    if let Some((_, why)) = REFUSALS.iter().find(|(refusal, _)| text.contains(refusal)) {
+        return format!(" with {}: {why}. What was refused", data_dir.display());
+    }
+    match damaged(error, data_dir) {
+        Some(store) => format!(": {} is damaged. {WAY_OUT}. What was found", store.display()),
+        None => String::new(),
+    }
+}
+
+/// The term of a [`key_service::OpenError::UnknownTerm`], which Raft passes on as text.
+fn lacking_term(text: &str) -> Option<u32> {
+    let (term, _) = text.split_once("names barrier term ")?.1.split_once(", which the keyring does not hold")?;
+    term.parse().ok()
+}
+
+/// The store that holds something else than what was written into it.
+fn damaged(error: &StartError, data_dir: &Path) -> Option<PathBuf> {
+    match error {
+        StartError::Log(LogError::Corrupt { .. } | LogError::Entry { .. }) => Some(data_dir.join("log")),
+        StartError::State(
+            StateStoreError::Engine { .. } | StateStoreError::EnginePanicked { .. } | StateStoreError::Damaged(_),
+        ) => Some(data_dir.join("state")),
+        // Either store may be the wrong one of the two.
+        StartError::Gap { .. } | StartError::Raft(_) => Some(data_dir.to_owned()),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use key_service::OpenError;
+    use storage::Damage;
+
+    use super::*;
+
+    fn said(error: StartError) -> String {
+        format!("{:#}", not_started(error, Path::new("/d"), Path::new("/k/keyring")))
+    }
+
+    #[test]
+    fn a_damaged_store_is_named_with_the_way_out() {
+        let corrupt = LogError::Corrupt { segment: 3, offset: 4096, sequence: 17, what: "a bad header" };
+        let panicked = StateStoreError::EnginePanicked { action: "open", message: "x".to_owned() };
+        for (error, store, found) in [
+            (StartError::Log(corrupt), "/d/log is damaged", "log segment 3 is corrupt at byte 4096"),
+            (StartError::State(panicked), "/d/state is damaged", "broke down"),
+            (StartError::Gap { purged: 9, checkpoint: None }, "/d is damaged", "after entry 9"),
+        ] {
+            let said = said(error);
+            for part in [store, found, "--rejoin", "Replace a node"] {
+                assert!(said.contains(part), "{part}: {said}");
+            }
+        }
+        let locked = said(StartError::Log(LogError::Locked("/d/log".into())));
+        assert!(!locked.contains("--rejoin"), "{locked}");
+    }
+
+    #[test]
+    fn what_is_whole_is_not_called_damaged() {
+        let unknown = OpenError::UnknownTerm(7);
+        let panicked = |message: &str| {
+            let message = message.to_owned();
+            StartError::State(StateStoreError::EnginePanicked { action: "open", message })
+        };
+        let full = std::io::Error::from_raw_os_error(28);
+        for (error, part) in [
+            (StartError::State(Damage::OpenHead(unknown).into()), "/k/keyring lacks barrier term 7"),
+            (StartError::Raft(unknown.to_string()), "/k/keyring lacks barrier term 7"),
+            (panicked(&format!("{full:?}")), "its disk is full"),
+            (StartError::Raft(format!("cannot write: {full}")), "its disk is full"),
+            (panicked("Permission denied (os error 13)"), "chown"),
+        ] {
+            let said = said(error);
+            assert!(said.contains(part) && !said.contains("is damaged") && !said.contains("--rejoin"), "{said}");
+        }
+    }
+}

@@ -1,0 +1,258 @@
+//! Checks of ports, paths and file ownership, before a start opens or writes anything.
+
+use std::fs;
+use std::io;
+use std::net::SocketAddr;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, bail, ensure};
+use files::ownership::{self, own_id, user};
+use rustix::fs::Access;
+use types::report::Usage;
+use types::shell::{path_text, quoted};
+
+use crate::config::Config;
+use crate::options::Options;
+use crate::tls::key_pair::RENEWED;
+
+/// Files that a start opens or replaces in a data directory. Other files there do not belong to the node.
+const FILES: [&str; 11] = [
+    "node",
+    "keyring",
+    "keyring.revision",
+    "keyring.root-certificates",
+    "term-count.json",
+    "peers.json",
+    "sealed",
+    "refused-pin",
+    "room",
+    RENEWED[0],
+    RENEWED[1],
+];
+const DIRECTORIES: [&str; 3] = ["log", "state", "incoming"];
+const DIRECTORY_ACCESS: Access = Access::READ_OK.union(Access::WRITE_OK).union(Access::EXEC_OK);
+/// Name of the keyfile in the configuration.
+const KEYFILE: &str = "[keys] keyfile";
+const BOOTSTRAP_FILE: &str = "[cluster] bootstrap_file";
+/// Files under these directories that are looked at.
+const MOST_FILES: usize = 20_000;
+
+/// Looks at ports, paths and owners. Answers what works, but may not be meant.
+///
+/// # Errors
+/// What would end the start, with the command that helps.
+pub(crate) fn look(config: &Config, args: &Options) -> anyhow::Result<Vec<String>> {
+    let metrics = config.metrics.listen.map(|address| ("[metrics] listen", address));
+    let ports = [("[client] listen", config.client.listen), ("[peer] listen", config.peer.listen)];
+    let console = config.console.as_ref().map(|console| ("[console] listen", console.listen));
+    ports_must_differ(&ports.into_iter().chain(metrics).chain(console).collect::<Vec<_>>())?;
+    // A node can start without a keyfile or a bootstrap file.
+    let mut required = paths(config).into_iter().filter(|(name, _)| ![KEYFILE, BOOTSTRAP_FILE].contains(name));
+    if let Some((name, _)) = required.find(|(_, path)| path.is_some_and(|path| path.as_os_str().is_empty())) {
+        bail!("{name} is empty: set it to a path");
+    }
+    let data_dir = &config.node.data_dir;
+    let metadata = match fs::metadata(data_dir) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => bail!(
+            "[node] data_dir {} is not there: `conclave operator issue-node` makes what belongs into it",
+            data_dir.display()
+        ),
+        metadata => metadata.with_context(|| format!("[node] data_dir {} cannot be used", data_dir.display()))?,
+    };
+    ensure!(metadata.is_dir(), "[node] data_dir {} is not a directory", data_dir.display());
+    let own = own_id();
+    // Root may use every file, and what it writes the node's own user could not use afterwards.
+    if own == 0 && metadata.uid() != 0 {
+        let (shown, owner, file) = (data_dir.display(), user(metadata.uid()), quoted(&path_text(&args.config)));
+        let more = match (args.rejoin, args.check) {
+            (true, _) => " --rejoin",
+            (false, true) => " --check",
+            (false, false) => "",
+        };
+        bail!(
+            "{shown} belongs to user {owner}, and this is root. Give the command as its user: `runuser -u {owner} -- conclave \
+             server --config {file}{more}`. To have the node run as root from now on: `chown -R root: {shown}`"
+        );
+    }
+    must_be_usable(data_dir, own)?;
+    // Without the keyfile the node is sealed and says why; another provider may open it.
+    let named = paths(config).into_iter().filter(|(name, _)| *name != KEYFILE).filter_map(|(_, path)| path);
+    if let Some(refusal) = ownership::refusal(named.map(PathBuf::as_path), Access::READ_OK) {
+        bail!("the node cannot read files that its configuration names: {refusal}");
+    }
+    Ok(relative_paths(config).into_iter().chain(config.tls.doubt()).collect())
+}
+
+fn ports_must_differ(ports: &[(&str, SocketAddr)]) -> anyhow::Result<()> {
+    for (place, (name, address)) in ports.iter().enumerate() {
+        let overlaps = |other: &SocketAddr| {
+            let any = address.ip().is_unspecified() || other.ip().is_unspecified();
+            address.port() != 0 && address.port() == other.port() && (any || address.ip() == other.ip())
+        };
+        if let Some((other, same)) = ports[..place].iter().find(|(_, other)| overlaps(other)) {
+            return Err(Usage(format!("{other} {same} and {name} {address} are the same port")).into());
+        }
+    }
+    Ok(())
+}
+
+/// Refuses a data directory with files that this user cannot use.
+fn must_be_usable(data_dir: &Path, own: u32) -> anyhow::Result<()> {
+    may_use(data_dir, data_dir, DIRECTORY_ACCESS, own)?;
+    FILES.iter().try_for_each(|name| may_use(data_dir, &data_dir.join(name), Access::READ_OK, own))?;
+    trees_must_be_usable(data_dir, &DIRECTORIES, own)
+}
+
+/// Checks that this user can write the audit trail. A node that cannot still starts, but it serves no secrets.
+///
+/// # Errors
+/// The first file that cannot be used, with the command that fixes it.
+pub(crate) fn trail_must_be_usable(data_dir: &Path) -> anyhow::Result<()> {
+    trees_must_be_usable(data_dir, &[crate::audit::trail::FOLDER], own_id())
+}
+
+fn trees_must_be_usable(data_dir: &Path, names: &[&str], own: u32) -> anyhow::Result<()> {
+    let mut directories: Vec<PathBuf> = names.iter().map(|name| data_dir.join(name)).collect();
+    let mut left = MOST_FILES;
+    while let Some(path) = directories.pop() {
+        may_use(data_dir, &path, DIRECTORY_ACCESS, own)?;
+        // Files come and go in the directory of a node that runs.
+        for entry in fs::read_dir(&path).into_iter().flatten().flatten() {
+            let Some(fewer) = left.checked_sub(1) else { return Ok(()) };
+            left = fewer;
+            if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
+                directories.push(entry.path());
+            } else {
+                may_use(data_dir, &entry.path(), Access::READ_OK | Access::WRITE_OK, own)?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Refuses an existing path that this user cannot access in the way that the node needs.
+fn may_use(data_dir: &Path, path: &Path, access: Access, own: u32) -> anyhow::Result<()> {
+    let Err(error) = rustix::fs::access(path, access) else { return Ok(()) };
+    let metadata = match fs::metadata(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        metadata => metadata.with_context(|| format!("cannot use {}", path.display()))?,
+    };
+    let (shown, dir, error) = (path.display(), data_dir.display(), io::Error::from(error));
+    if metadata.uid() == own {
+        bail!("cannot use {shown}: {error}. It has mode {:04o}: `chmod -R u+rwX {dir}`", metadata.mode() & 0o7777);
+    }
+    let (owner, own) = (user(metadata.uid()), user(own));
+    bail!(
+        "cannot use {shown}: {error}. It belongs to user {owner}, and this is {own}: `chown -R {own}: {dir}`, as root"
+    );
+}
+
+/// The paths in the configuration.
+fn paths(config: &Config) -> [(&'static str, Option<&PathBuf>); 17] {
+    let (syslog, https) = (config.audit.syslog.as_ref(), config.audit.https.as_ref());
+    let (client, peer, keys) = (&config.client, &config.peer, &config.keys);
+    [
+        ("[node] data_dir", Some(&config.node.data_dir)),
+        (BOOTSTRAP_FILE, config.cluster.bootstrap_file.as_ref()),
+        ("[client] certificate", Some(&client.certificate)),
+        ("[client] key", Some(&client.key)),
+        ("[client] client_ca", Some(&client.client_ca)),
+        ("[peer] certificate", Some(&peer.certificate)),
+        ("[peer] key", Some(&peer.key)),
+        ("[peer] node_ca", Some(&peer.node_ca)),
+        ("[console] certificate", config.console.as_ref().and_then(|console| console.certificate.as_ref())),
+        ("[console] key", config.console.as_ref().and_then(|console| console.key.as_ref())),
+        ("[audit.syslog] ca", syslog.and_then(|syslog| syslog.ca.as_ref())),
+        ("[audit.syslog] certificate", syslog.and_then(|syslog| syslog.certificate.as_ref())),
+        ("[audit.syslog] key", syslog.and_then(|syslog| syslog.key.as_ref())),
+        ("[audit.https] ca", https.and_then(|https| https.ca.as_ref())),
+        ("[audit.https] authorization_file", https.and_then(|https| https.authorization_file.as_ref())),
+        ("[keys] keyring", Some(&keys.keyring)),
+        (KEYFILE, keys.keyfile.as_ref()),
+    ]
+}
+
+fn relative_paths(config: &Config) -> Vec<String> {
+    let written = ("[audit.file] path", config.audit.file.as_ref().map(|file| &file.path));
+    let relative = paths(config)
+        .into_iter()
+        .chain([written])
+        .filter_map(|(name, path)| Some((name, path.filter(|path| path.is_relative())?)));
+    let told = relative.map(|(name, path)| {
+        format!(
+            "{name} = \"{}\" is relative: it counts from the directory that the server is started in",
+            path.display()
+        )
+    });
+    told.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::PermissionsExt;
+
+    use super::*;
+    use crate::config::example_in;
+
+    const FILE: &str = "/etc/conclave.toml";
+
+    fn args() -> Options {
+        Options { config: FILE.into(), check: false, rejoin: false, levels: state::Levels::KNOWN }
+    }
+
+    fn refused(config: &Config, args: &Options) -> String {
+        format!("{:#}", look(config, args).unwrap_err())
+    }
+
+    #[test]
+    fn one_port_for_both_and_a_missing_directory_are_named() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut config = example_in(dir.path());
+        assert_eq!(look(&config, &args()).unwrap(), Vec::<String>::new());
+        for (client, peer, differ) in [
+            ("127.0.0.1:7400", "127.0.0.1:7400", false),
+            ("0.0.0.0:7400", "127.0.0.1:7400", false),
+            ("127.0.0.1:7400", "127.0.0.2:7400", true),
+            ("127.0.0.1:0", "127.0.0.1:0", true),
+        ] {
+            (config.client.listen, config.peer.listen) = (client.parse().unwrap(), peer.parse().unwrap());
+            assert_eq!(look(&config, &args()).is_ok(), differ, "{client} {peer}");
+        }
+        config.keys.keyfile = Some("root.keyfile".into());
+        let told = look(&config, &args()).unwrap();
+        assert!(told.len() == 1 && told[0].starts_with("[keys] keyfile = \"root.keyfile\" is relative"), "{told:?}");
+        config.node.data_dir = dir.path().join("none");
+        assert!(refused(&config, &args()).contains("is not there"));
+        config.client.key = PathBuf::new();
+        assert!(refused(&config, &args()).starts_with("[client] key is empty"));
+    }
+
+    #[test]
+    fn a_directory_of_another_user_is_refused_with_the_command_that_helps() {
+        let dir = tempfile::tempdir().unwrap();
+        let config = example_in(dir.path());
+        fs::create_dir(dir.path().join("log")).unwrap();
+        let segment = dir.path().join("log/1.log");
+        fs::write(&segment, "").unwrap();
+        if own_id() == 0 {
+            std::os::unix::fs::chown(dir.path(), Some(1), None).unwrap();
+            for (check, rejoin, command) in [
+                (false, false, "conclave server --config /etc/conclave.toml`"),
+                (true, false, "conclave server --config /etc/conclave.toml --check`"),
+                (false, true, "conclave server --config /etc/conclave.toml --rejoin`"),
+            ] {
+                let refused = refused(&config, &Options { check, rejoin, ..args() });
+                assert!(refused.contains("this is root") && refused.contains("runuser -u "), "{refused}");
+                assert!(refused.contains(command), "{refused}");
+            }
+            std::os::unix::fs::chown(dir.path(), Some(0), None).unwrap();
+        } else {
+            fs::set_permissions(&segment, PermissionsExt::from_mode(0o000)).unwrap();
+            let refused = refused(&config, &args());
+            assert!(refused.contains("Permission denied") && refused.contains("chmod -R u+rwX"), "{refused}");
+            fs::set_permissions(&segment, PermissionsExt::from_mode(0o400)).unwrap();
+        }
+        look(&config, &args()).unwrap();
+    }
+}

@@ -1,0 +1,211 @@
+//! The validity of a node's certificates: told in its log weeks before they end, and in its metrics.
+//!
+//! Open connections outlive a certificate, and clients begin no new one without. So a node whose certificate has ended
+//! does not stop, and is lost with the next disturbance.
+
+use std::ops::RangeInclusive;
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::time::{Duration, SystemTime};
+
+use files::validity::{date, not_at, seconds};
+use net::ListenerStats;
+
+use crate::metrics::Sheet;
+
+/// Time before its end from which a certificate is told of that a person has to replace.
+const NOTICE: Duration = Duration::from_hours(30 * 24);
+/// A certificate that the node renews is told of in the last quarter of its life: it should have been renewed before.
+const LAST_PART: u32 = 4;
+const DAY: Duration = Duration::from_hours(24);
+
+/// A certificate that the node goes by.
+#[derive(Clone, Debug)]
+pub(crate) struct Certificate {
+    /// The name in the metrics.
+    pub(crate) name: &'static str,
+    pub(crate) path: PathBuf,
+    pub(crate) valid: RangeInclusive<SystemTime>,
+    pub(crate) care: Care,
+}
+
+/// The care that a certificate needs before it ends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Care {
+    /// The node renews it.
+    Own,
+    /// An operator replaces its file.
+    Replace,
+    /// An operator lets another authority take its place.
+    Follow(&'static str),
+}
+
+impl Care {
+    const fn advice(self) -> &'static str {
+        match self {
+            Self::Own => "the node renews it by itself, and has not yet: its log says why",
+            Self::Replace => {
+                "put a new one into its file. For one of `conclave operator issue-node`, give that with `--reissue` \
+                 and copy `tls/` alone to the node"
+            }
+            Self::Follow(advice) => advice,
+        }
+    }
+}
+
+impl Certificate {
+    /// Time before the end from which it is told of.
+    fn notice(&self) -> Duration {
+        match self.care {
+            Care::Own => self.valid.end().duration_since(*self.valid.start()).unwrap_or_default() / LAST_PART,
+            Care::Replace | Care::Follow(_) => NOTICE,
+        }
+    }
+}
+
+/// The certificates in use, as the log and the metrics tell of them.
+#[derive(Debug, Default)]
+pub(crate) struct Certificates {
+    all: Mutex<Arc<[Certificate]>>,
+    /// True while a changed file cannot be used.
+    reload_failed: AtomicBool,
+    /// Counters of the client port; absent until it serves.
+    clients: OnceLock<Arc<ListenerStats>>,
+}
+
+impl Certificates {
+    /// Tells of these from now on.
+    pub(crate) fn show(&self, all: Vec<Certificate>, reload_failed: bool) {
+        *self.all.lock().unwrap_or_else(PoisonError::into_inner) = all.into();
+        self.reload_failed.store(reload_failed, Ordering::Relaxed);
+    }
+
+    fn all(&self) -> Arc<[Certificate]> {
+        self.all.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Has [`Self::ending_clients`] know the clients of a listener.
+    pub(crate) fn count_clients(&self, stats: &Arc<ListenerStats>) {
+        _ = self.clients.set(stats.clone());
+    }
+
+    /// Clients that were seen lately and whose certificates end soon, by their URIs.
+    pub(crate) fn ending_clients(&self, now: SystemTime) -> Vec<(Arc<str>, SystemTime)> {
+        self.clients.get().map(|clients| clients.ending_clients(now)).unwrap_or_default()
+    }
+
+    /// Looks whether all are valid that the node does not renew by itself.
+    ///
+    /// # Errors
+    /// The first one that is not, with its dates.
+    pub(crate) fn must_be_valid(&self, now: SystemTime) -> anyhow::Result<()> {
+        let wrong = |Certificate { path, valid, care, .. }: &Certificate| {
+            not_at(now, path, valid).filter(|_| *care != Care::Own).map(|why| format!("{why}: {}", care.advice()))
+        };
+        self.all().iter().find_map(wrong).map_or(Ok(()), |why| Err(anyhow::anyhow!(why)))
+    }
+
+    /// Warnings of those that end soon.
+    pub(crate) fn doubts(&self, now: SystemTime) -> Vec<String> {
+        let told = |(Certificate { path, valid, care, .. }, days): (&Certificate, Option<u64>)| {
+            let (path, end, advice) = (path.display(), date(*valid.end()), care.advice());
+            match days {
+                Some(days) => format!("certificate {path} ends in {days} days, on {end}: {advice}"),
+                None => format!("certificate {path} has ended on {end}: {advice}"),
+            }
+        };
+        ending(&self.all(), now).map(told).collect()
+    }
+
+    /// Tells of those that are not valid yet, and once a day, for as long as the node runs, of those that end soon.
+    pub(crate) async fn watch(self: Arc<Self>) {
+        for Certificate { path, valid, .. } in beginning(&self.all(), SystemTime::now()) {
+            let (certificate, begin) = (path.display(), date(*valid.start()));
+            tracing::error!(%certificate, begin, "a certificate is not valid yet, or this machine's clock is slow");
+        }
+        loop {
+            for (Certificate { path, valid, care, .. }, days) in ending(&self.all(), SystemTime::now()) {
+                let (certificate, end, advice) = (path.display(), date(*valid.end()), care.advice());
+                match days {
+                    Some(days) => tracing::warn!(%certificate, end, days, "a certificate ends soon: {advice}"),
+                    None => tracing::error!(%certificate, end, "a certificate has ended: {advice}"),
+                }
+            }
+            tokio::time::sleep(DAY).await;
+        }
+    }
+
+    /// The ends of the certificates in the text format of Prometheus.
+    pub(crate) fn show_in(&self, sheet: &Sheet) {
+        let (all, help) = (self.all(), "Time at which a certificate of this node ends.");
+        let ends = all.iter().map(|Certificate { name, valid, .. }| (name, seconds(*valid.end()) as f64));
+        sheet.gauges("certificate_end_timestamp_seconds", help, "certificate", ends);
+        let help = "Whether a file of a certificate has changed and cannot be used.";
+        sheet.flag("tls_reload_failed", help, self.reload_failed.load(Ordering::Relaxed));
+    }
+}
+
+fn beginning(all: &[Certificate], now: SystemTime) -> impl Iterator<Item = &Certificate> {
+    all.iter().filter(move |certificate| *certificate.valid.start() > now)
+}
+
+/// Certificates that end soon, with the days that are left; `None` for one that has ended.
+fn ending(all: &[Certificate], now: SystemTime) -> impl Iterator<Item = (&Certificate, Option<u64>)> {
+    all.iter().filter_map(move |certificate| match certificate.valid.end().duration_since(now) {
+        Ok(left) if left > certificate.notice() => None,
+        Ok(left) => Some((certificate, Some(left.as_secs() / DAY.as_secs()))),
+        Err(_) => Some((certificate, None)),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::UNIX_EPOCH;
+
+    use super::*;
+
+    const REPLACE: Care = Care::Replace;
+
+    #[test]
+    fn a_certificate_is_told_of_in_time_and_one_that_the_node_renews_only_if_it_does_not() {
+        let begun = UNIX_EPOCH + Duration::from_secs(1_790_000_000);
+        let one = |name, days: u32, care| {
+            let path = PathBuf::from(name).with_extension("pem");
+            Certificate { name, path, valid: begun..=begun + days * DAY, care }
+        };
+        let certificates = Certificates::default();
+        certificates.show(vec![one("server", 365, REPLACE), one("node", 90, Care::Own)], false);
+        let all = certificates.all();
+        let told = |day: u32| ending(&all, begun + day * DAY).map(|(told, days)| (told.name, days)).collect::<Vec<_>>();
+        assert_eq!(told(67), []);
+        assert_eq!(told(70), [("node", Some(20))]);
+        assert_eq!(told(345), [("server", Some(20)), ("node", None)]);
+        assert_eq!(told(366), [("server", None), ("node", None)]);
+        let doubts = certificates.doubts(begun + 345 * DAY);
+        assert!(doubts[0].starts_with("certificate server.pem ends in 20 days, on 2027-09-21T"), "{doubts:?}");
+        assert!(doubts[1].starts_with("certificate node.pem has ended on 2026-12-20T"), "{doubts:?}");
+
+        assert_eq!(beginning(&all, begun).count(), 0);
+        assert_eq!(beginning(&all, begun - DAY).count(), 2);
+        certificates.must_be_valid(begun + 365 * DAY).unwrap();
+        for wrong in [begun + 366 * DAY, begun - DAY] {
+            let refused = certificates.must_be_valid(wrong).unwrap_err().to_string();
+            assert!(refused.contains("server.pem") && refused.contains("to 2027-09-21T"), "{refused}");
+        }
+    }
+
+    #[test]
+    fn the_metrics_have_the_ends_and_whether_a_file_cannot_be_used() {
+        let certificates = Certificates::default();
+        let valid = UNIX_EPOCH..=UNIX_EPOCH + Duration::from_secs(77);
+        let node = Certificate { name: "node", path: PathBuf::new(), valid, care: REPLACE };
+        for (failed, line) in [(false, "failed 0\n"), (true, "failed 1\n")] {
+            certificates.show(vec![node.clone()], failed);
+            let sheet = Sheet::new();
+            certificates.show_in(&sheet);
+            let text = sheet.text();
+            assert!(text.contains("{certificate=\"node\"} 77\n") && text.ends_with(line), "{text}");
+        }
+    }
+}

@@ -1,0 +1,217 @@
+//! The certificate of a port with its key: the one that the configuration names, or the one that the node has renewed.
+//!
+//! A renewed pair lies in one file of the data directory, so that its halves always fit. The key in it is sealed under
+//! the configured one, since nothing in that directory may be of use alone. The first line stands for the certificate
+//! whose place it took. An operator who puts another one there has the last word.
+
+use std::path::PathBuf;
+use std::time::SystemTime;
+
+use anyhow::Context;
+use files::validity::not_at;
+use files::{Access, read_text};
+use key_service::{open_successor, seal_successor};
+use net::pki::{self, Issued, PrivateKeyPem};
+use net::tls::check_key_pair;
+use sha2::{Digest, Sha256};
+use zeroize::Zeroizing;
+
+use super::warn_of_skipped;
+use crate::config::Config;
+
+/// Files of the data directory with the certificates that the node has renewed.
+pub(crate) const RENEWED: [&str; 2] = ["tls-server.pem", "tls-node.pem"];
+
+/// A certificate and its key.
+#[derive(Debug)]
+pub(crate) struct KeyPair {
+    /// PEM; intermediates may follow.
+    pub(crate) certificate: String,
+    pub(crate) key: PrivateKeyPem,
+    /// The file that has the certificate.
+    pub(crate) path: PathBuf,
+}
+
+impl KeyPair {
+    fn is_same(&self, other: &Self) -> bool {
+        self.certificate == other.certificate && self.key.expose_secret() == other.key.expose_secret()
+    }
+
+    /// Stands for the certificate in the file of the one that follows.
+    fn digest(&self) -> String {
+        hex::encode(Sha256::digest(&self.certificate))
+    }
+}
+
+/// The files of one port.
+#[derive(Debug)]
+struct KeyFiles {
+    certificate: PathBuf,
+    key: PathBuf,
+    renewed: PathBuf,
+}
+
+impl KeyFiles {
+    fn configured(&self) -> anyhow::Result<KeyPair> {
+        files::must_be_private(&self.key)?;
+        let mut key = Zeroizing::new(read_text(&self.key)?);
+        let key = PrivateKeyPem::new(std::mem::take(&mut *key));
+        Ok(KeyPair { certificate: read_text(&self.certificate)?, key, path: self.certificate.clone() })
+    }
+
+    /// Checks a configured pair. The pair keeps the text of its files, because a renewed pair is bound to that text.
+    fn check(&self, pair: &KeyPair) -> anyhow::Result<()> {
+        let (certificate, key) = (self.certificate.display(), self.key.display());
+        check_key_pair(&pair.certificate, &pair.key).with_context(|| format!("cannot use {certificate} with {key}"))?;
+        warn_of_skipped(&self.certificate, types::pem::skipped_certificates(pair.certificate.as_bytes()));
+        Ok(())
+    }
+
+    /// The renewed pair, if it took the place of the configured one.
+    fn renewed(&self, configured: &KeyPair) -> Option<KeyPair> {
+        let text = read_text(&self.renewed).ok()?;
+        let (_, pair) = text.split_once('\n').filter(|(of, _)| *of == configured.digest())?;
+        let (certificate, sealed) = pair.trim_end().rsplit_once('\n')?;
+        let key = open_successor(&hex::decode(sealed).ok()?, configured.key.expose_secret().as_bytes()).ok()?;
+        let key = PrivateKeyPem::new(std::str::from_utf8(&key).ok()?.to_owned());
+        Some(KeyPair { certificate: certificate.to_owned(), key, path: self.renewed.clone() })
+    }
+}
+
+/// The pair that a port has in use.
+#[derive(Debug)]
+pub(crate) struct UsedPair {
+    files: KeyFiles,
+    /// The configured pair, as it was when it was last good.
+    configured: KeyPair,
+    renewed: Option<KeyPair>,
+}
+
+impl UsedPair {
+    /// Reads the pair of the client port.
+    ///
+    /// # Errors
+    /// A file that cannot be read, or a key that others could read.
+    pub(crate) fn of_clients(config: &Config) -> anyhow::Result<Self> {
+        let (certificate, key) = (config.client.certificate.clone(), config.client.key.clone());
+        Self::read(KeyFiles { certificate, key, renewed: config.node.data_dir.join(RENEWED[0]) })
+    }
+
+    /// Reads the pair of the peer port.
+    ///
+    /// # Errors
+    /// As [`Self::of_clients`].
+    pub(crate) fn of_peers(config: &Config) -> anyhow::Result<Self> {
+        let (certificate, key) = (config.peer.certificate.clone(), config.peer.key.clone());
+        Self::read(KeyFiles { certificate, key, renewed: config.node.data_dir.join(RENEWED[1]) })
+    }
+
+    /// Reads the pair of the console, if it has its own. The node never renews it.
+    ///
+    /// # Errors
+    /// As [`Self::of_clients`].
+    pub(crate) fn of_console(config: &Config) -> anyhow::Result<Option<Self>> {
+        let paths = config.console.as_ref().and_then(|console| console.certificate.clone().zip(console.key.clone()));
+        paths.map(|(certificate, key)| Self::read(KeyFiles { certificate, key, renewed: PathBuf::new() })).transpose()
+    }
+
+    fn read(files: KeyFiles) -> anyhow::Result<Self> {
+        let configured = files.configured()?;
+        files.check(&configured)?;
+        let renewed = files.renewed(&configured);
+        Ok(Self { files, configured, renewed })
+    }
+
+    pub(crate) fn pair(&self) -> &KeyPair {
+        self.renewed.as_ref().unwrap_or(&self.configured)
+    }
+
+    /// Returns whether the node has made the pair itself.
+    pub(crate) const fn is_renewed(&self) -> bool {
+        self.renewed.is_some()
+    }
+
+    /// The configured pair, if it is another one than the last good one.
+    ///
+    /// # Errors
+    /// A file that cannot be read, or a certificate that is not valid at `now`.
+    pub(crate) fn changed(&self, now: SystemTime) -> anyhow::Result<Option<KeyPair>> {
+        let pair = self.files.configured()?;
+        if pair.is_same(&self.configured) {
+            return Ok(None);
+        }
+        self.files.check(&pair)?;
+        let valid = pki::validities(&pair.certificate).with_context(|| pair.path.display().to_string())?.swap_remove(0);
+        not_at(now, &pair.path, &valid).map_or(Ok(Some(pair)), |why| Err(anyhow::anyhow!(why)))
+    }
+
+    /// Has the configured pair in use, which was found good.
+    pub(crate) fn take(&mut self, pair: KeyPair) {
+        (self.configured, self.renewed) = (pair, None);
+        // A file that is left counts for nothing.
+        let _none = std::fs::remove_file(&self.files.renewed);
+    }
+
+    /// Uses a pair that the node has made in the place of the configured one, also after a restart.
+    ///
+    /// # Errors
+    /// When the file cannot be written. The old pair stays then.
+    pub(crate) fn keep(&mut self, issued: Issued) -> anyhow::Result<()> {
+        let Issued { certificate, key } = issued;
+        let under = self.configured.key.expose_secret().as_bytes();
+        let sealed = hex::encode(seal_successor(key.expose_secret().as_bytes(), under));
+        let text = format!("{}\n{}\n{sealed}\n", self.configured.digest(), certificate.trim_end());
+        files::replace(&self.files.renewed, Access::Private, text.as_bytes())?;
+        self.renewed = Some(KeyPair { certificate, key, path: self.files.renewed.clone() });
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use net::pki::CertificateAuthority;
+
+    use super::*;
+    use crate::config::example_in;
+
+    #[test]
+    fn a_renewed_pair_counts_until_an_operator_puts_another_one_into_its_place() {
+        let (dir, now) = (tempfile::tempdir().unwrap(), SystemTime::now());
+        let mut config = example_in(dir.path());
+        (config.client.certificate, config.client.key) = (dir.path().join("s.pem"), dir.path().join("s.key"));
+        let authority = CertificateAuthority::create("servers", now).unwrap();
+        let issue = || authority.issue_server(&["localhost".to_owned()], now).unwrap();
+        let put = |issued: &Issued| {
+            fs::write(&config.client.certificate, &issued.certificate).unwrap();
+            files::replace(&config.client.key, Access::Private, issued.key.expose_secret().as_bytes()).unwrap();
+        };
+        let read = || UsedPair::of_clients(&config).unwrap();
+        put(&issue());
+        let (mut used, next) = (read(), issue());
+        assert!(!used.is_renewed() && used.changed(now).unwrap().is_none());
+        let (certificate, key) = (next.certificate.clone(), next.key.expose_secret().to_owned());
+        used.keep(next).unwrap();
+        for used in [&used, &read()] {
+            assert!(used.is_renewed() && used.changed(now).unwrap().is_none());
+            assert_eq!(used.pair().certificate.trim_end(), certificate.trim_end());
+            assert_eq!(used.pair().key.expose_secret(), key);
+        }
+        let kept = fs::read_to_string(dir.path().join(RENEWED[0])).unwrap();
+        assert!(!kept.contains("PRIVATE KEY"), "{kept}");
+
+        let own = issue();
+        put(&own);
+        assert!(!read().is_renewed());
+        let year = std::time::Duration::from_hours(366 * 24);
+        assert!(used.changed(now + year).unwrap_err().to_string().contains("s.pem is valid from"));
+        let pair = used.changed(now).unwrap().unwrap();
+        used.take(pair);
+        assert_eq!(used.pair().certificate, own.certificate);
+        assert!(!dir.path().join(RENEWED[0]).exists());
+        fs::write(&config.client.key, "").unwrap();
+        let error = format!("{:#}", used.changed(now).unwrap_err());
+        assert!(error.ends_with("s.key: the private key cannot be read: it is empty"), "{error}");
+    }
+}

@@ -1,0 +1,280 @@
+//! The TLS configurations of the node, and the files that they are made of.
+//!
+//! The files are read again while the node runs. A file that cannot be used changes nothing: half a file, a pair that
+//! does not fit, or a certificate that is not in date.
+
+pub(crate) mod expiry;
+pub(crate) mod key_pair;
+pub(crate) mod renewal;
+mod renewal_schedule;
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use anyhow::Context;
+use files::read_text;
+use net::pki::{self, Issued};
+use net::tls::{PeerDialer, ServerTls, TlsError, client_port_server_config};
+use state::AuthorityRole;
+use types::pem::{self, PemError};
+
+use self::key_pair::{KeyPair, UsedPair};
+use crate::config::Config;
+use crate::seal::known_peers;
+
+/// Certificates, each by itself and PEM.
+pub(crate) type Authorities = BTreeSet<Arc<str>>;
+
+/// The TLS configurations of the node. Clones share the certificates.
+#[derive(Clone, Debug)]
+pub(crate) struct Tls {
+    pub(crate) client: Arc<ServerTls>,
+    pub(crate) peer: Arc<ServerTls>,
+    pub(crate) dialer: PeerDialer,
+    /// The configuration that has the console's certificate: one of its own, or that of the client port.
+    pub(crate) console: Arc<ServerTls>,
+    /// The names in that certificate when the node started.
+    pub(crate) console_hosts: Vec<String>,
+}
+
+/// The certificates and authorities that the configurations go by now.
+#[derive(Debug)]
+pub(crate) struct TlsFiles {
+    tls: Tls,
+    client: UsedPair,
+    peer: UsedPair,
+    console: Option<UsedPair>,
+    node_ca: AuthorityFile,
+    client_ca: AuthorityFile,
+    /// The authorities of clients that count.
+    of_clients: Authorities,
+}
+
+/// A file with authorities.
+#[derive(Debug)]
+struct AuthorityFile {
+    path: PathBuf,
+    /// The content, as it was when it was last good.
+    authorities: Authorities,
+    /// A part of the file that is ignored although it may hold certificates.
+    skipped: Option<PemError>,
+}
+
+impl AuthorityFile {
+    fn read(path: &Path) -> anyhow::Result<Self> {
+        let text = read_text(path)?;
+        let authorities = pki::certificates(&text).with_context(|| path.display().to_string())?;
+        // Clients on this machine know the client ports by `client-ca.pem` too, so an authority of those may be in it.
+        let of_callers = authorities.into_iter().filter(|authority| pki::may_sign_clients(authority));
+        let skipped = pem::skipped_certificates(text.as_bytes());
+        Ok(Self { path: path.to_owned(), authorities: of_callers.map(Into::into).collect(), skipped })
+    }
+
+    /// The file, if it has other authorities than before.
+    fn changed(&self) -> anyhow::Result<Option<Self>> {
+        let new = Self::read(&self.path)?;
+        Ok((new.authorities != self.authorities || new.skipped != self.skipped).then(|| new.logged()))
+    }
+
+    fn logged(self) -> Self {
+        warn_of_skipped(&self.path, self.skipped);
+        self
+    }
+}
+
+impl TlsFiles {
+    /// Reads the files of the configuration, and the certificates that the node has renewed.
+    ///
+    /// # Errors
+    /// A file that cannot be used, or a certificate of another node.
+    pub(crate) fn read(config: &Config) -> anyhow::Result<Self> {
+        let (client, peer) = (UsedPair::of_clients(config)?, UsedPair::of_peers(config)?);
+        let node_ca = AuthorityFile::read(&config.peer.node_ca)?.logged();
+        let client_ca = AuthorityFile::read(&config.client.client_ca)?.logged();
+        let of_clients = client_ca.authorities.clone();
+        let client_tls = Arc::new(client_port(&of_clients, client.pair()).context("[client]")?);
+        let KeyPair { certificate, key, .. } = peer.pair();
+        let dialer = PeerDialer::new(&text(&node_ca.authorities), certificate, key, config.cluster.id);
+        let dialer = dialer.context("[peer]")?;
+        anyhow::ensure!(
+            dialer.node() == config.node.id,
+            "[peer] certificate names node {}, and [node] id is {}",
+            dialer.node(),
+            config.node.id
+        );
+        // The node's state has the same, once it is unsealed.
+        if let Err(error) = known_peers::read(&config.node.data_dir, &config.peer.dial).trust.give(&dialer) {
+            tracing::warn!(%error, "the authorities of nodes that were written down cannot be used");
+        }
+        let console = UsedPair::of_console(config)?;
+        let own = console.as_ref().map(|own| client_port(&of_clients, own.pair())).transpose().context("[console]")?;
+        let tls = Tls {
+            console: own.map_or_else(|| client_tls.clone(), Arc::new),
+            console_hosts: pki::hosts(&console.as_ref().unwrap_or(&client).pair().certificate).unwrap_or_default(),
+            client: client_tls,
+            peer: Arc::new(dialer.server().context("[peer]")?),
+            dialer,
+        };
+        Ok(Self { tls, client, peer, console, node_ca, client_ca, of_clients })
+    }
+
+    pub(crate) fn tls(&self) -> &Tls {
+        &self.tls
+    }
+
+    /// The pair that a port has in use.
+    pub(crate) fn used(&self, role: AuthorityRole) -> &UsedPair {
+        match role {
+            AuthorityRole::Node => &self.peer,
+            AuthorityRole::Server => &self.client,
+        }
+    }
+
+    /// The authorities of nodes in the file.
+    pub(crate) fn node_ca(&self) -> &Authorities {
+        &self.node_ca.authorities
+    }
+
+    /// The authorities of clients in the file.
+    pub(crate) fn client_ca(&self) -> &Authorities {
+        &self.client_ca.authorities
+    }
+
+    /// Reads the files again and takes what is new and good. Answers what is not.
+    pub(crate) fn reload(&mut self, now: SystemTime) -> Vec<anyhow::Error> {
+        let taken = [
+            self.reload_node_ca(),
+            self.reload_client_ca(),
+            self.reload_peer(now),
+            self.reload_client(now),
+            self.reload_console(now),
+        ];
+        taken.into_iter().filter_map(Result::err).collect()
+    }
+
+    fn reload_node_ca(&mut self) -> anyhow::Result<()> {
+        if let Some(new) = self.node_ca.changed()? {
+            self.tls.dialer.configure(&text(&new.authorities)).with_context(|| new.path.display().to_string())?;
+            took(&new.path);
+            self.node_ca = new;
+        }
+        Ok(())
+    }
+
+    /// Reads the authorities of clients. They count once they are given back to [`Self::trust_clients_of`].
+    fn reload_client_ca(&mut self) -> anyhow::Result<()> {
+        if let Some(new) = self.client_ca.changed()? {
+            took(&new.path);
+            self.client_ca = new;
+        }
+        Ok(())
+    }
+
+    fn reload_peer(&mut self, now: SystemTime) -> anyhow::Result<()> {
+        if let Some(pair) = self.peer.changed(now)? {
+            let (of_cluster, _) = self.tls.dialer.trusted();
+            anyhow::ensure!(
+                of_cluster.is_empty() || pki::is_signed_by(&pair.certificate, &of_cluster),
+                "{} is of an authority that the other nodes do not know",
+                pair.path.display()
+            );
+            let used = self.tls.dialer.renew(&pair.certificate, &pair.key);
+            used.with_context(|| pair.path.display().to_string())?;
+            took(&pair.path);
+            self.peer.take(pair);
+        }
+        Ok(())
+    }
+
+    fn reload_client(&mut self, now: SystemTime) -> anyhow::Result<()> {
+        if let Some(pair) = self.client.changed(now)? {
+            let port = client_port(&self.of_clients, &pair).with_context(|| pair.path.display().to_string())?;
+            self.tls.client.renew(&port);
+            took(&pair.path);
+            self.client.take(pair);
+        }
+        Ok(())
+    }
+
+    fn reload_console(&mut self, now: SystemTime) -> anyhow::Result<()> {
+        if let Some(used) = &mut self.console
+            && let Some(pair) = used.changed(now)?
+        {
+            let port = client_port(&self.of_clients, &pair).with_context(|| pair.path.display().to_string())?;
+            self.tls.console.renew(&port);
+            took(&pair.path);
+            used.take(pair);
+        }
+        Ok(())
+    }
+
+    /// Has the client port take clients of these authorities and of no others.
+    ///
+    /// # Errors
+    /// When there is none, or one cannot be used. Nothing changes then.
+    pub(crate) fn trust_clients_of(&mut self, authorities: Authorities) -> anyhow::Result<()> {
+        if authorities != self.of_clients {
+            let port = client_port(&authorities, self.client.pair()).context("the authorities of clients")?;
+            self.tls.client.renew(&port);
+            self.of_clients = authorities;
+        }
+        Ok(())
+    }
+
+    /// Uses a certificate that the node has made for itself, from now on and after a restart.
+    ///
+    /// # Errors
+    /// When it cannot be written down. The old one stays then.
+    pub(crate) fn renew(&mut self, role: AuthorityRole, issued: Issued) -> anyhow::Result<()> {
+        match role {
+            AuthorityRole::Node => {
+                self.peer.keep(issued)?;
+                let KeyPair { certificate, key, .. } = self.peer.pair();
+                self.tls.dialer.renew(certificate, key)?;
+            }
+            AuthorityRole::Server => {
+                self.client.keep(issued)?;
+                self.tls.client.renew(&client_port(&self.of_clients, self.client.pair())?);
+            }
+        }
+        Ok(())
+    }
+}
+
+fn client_port(authorities: &Authorities, pair: &KeyPair) -> Result<ServerTls, TlsError> {
+    client_port_server_config(&text(authorities), &pair.certificate, &pair.key)
+}
+
+/// All in one text, as TLS reads them.
+pub(crate) fn text(authorities: &Authorities) -> String {
+    authorities.iter().map(|authority| &**authority).collect()
+}
+
+pub(crate) fn warn_of_skipped(path: &Path, skipped: Option<PemError>) {
+    if let Some(cause) = skipped {
+        tracing::warn!(file = %path.display(), %cause, "a part of the file is ignored");
+    }
+}
+
+fn took(path: &Path) {
+    tracing::info!(file = %path.display(), "the file has changed and is used on new connections");
+}
+
+#[cfg(test)]
+mod tests {
+    use net::pki::CertificateAuthority;
+
+    use super::*;
+
+    #[test]
+    fn an_authority_of_client_ports_makes_no_clients_although_clients_need_it_in_their_file() {
+        let (dir, now) = (tempfile::tempdir().unwrap(), SystemTime::now());
+        let clients = CertificateAuthority::create("clients", now).unwrap();
+        let servers = CertificateAuthority::create_for_servers("servers", now).unwrap();
+        let file = dir.path().join("client-ca.pem");
+        std::fs::write(&file, [&servers, &clients].map(|it| it.to_pem().0).concat()).unwrap();
+        assert_eq!(text(&AuthorityFile::read(&file).unwrap().authorities), clients.to_pem().0);
+    }
+}

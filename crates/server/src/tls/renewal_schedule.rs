@@ -1,0 +1,109 @@
+//! The outlook of a certificate in use: its end, and the time from which its node renews it.
+//!
+//! A certificate of 90 days is renewed after 60, and the nodes of a cluster are spread over the 5 days after that.
+
+use std::ops::RangeInclusive;
+use std::time::{Duration, SystemTime};
+
+use anyhow::Context;
+use net::pki::{self, CLOCK_SLACK};
+use net::tls::KeyDigest;
+use state::{AuthorityRole, State};
+
+/// A certificate, as the cluster sees it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Outlook {
+    pub(crate) valid: RangeInclusive<SystemTime>,
+    /// The number of the cluster's authority that has signed it; 0 for another authority.
+    pub(crate) authority: u32,
+    /// Time from which the node renews it; `None` if an operator has to.
+    pub(crate) renews: Option<SystemTime>,
+}
+
+impl Outlook {
+    /// Judges a certificate by the state. New ones last for `lifetime`.
+    ///
+    /// # Errors
+    /// A certificate that cannot be read.
+    pub(crate) fn of(
+        state: &State,
+        role: AuthorityRole,
+        certificate: &str,
+        lifetime: Duration,
+    ) -> anyhow::Result<Self> {
+        let valid = validity(certificate)?;
+        let key = pki::key_digest(certificate).context("the certificate has no key")?;
+        let (present, authority) =
+            (state.authority(role).map_or(0, |known| known.number), signer(state, role, certificate));
+        let renews = match authority {
+            0 => None,
+            // The trust in a former authority ends soon.
+            former if former != present => Some(*valid.start()),
+            _ => Some(due(&valid, lifetime, &key)),
+        };
+        Ok(Self { valid, authority, renews })
+    }
+
+    pub(crate) fn is_due(&self, now: SystemTime) -> bool {
+        self.renews.is_some_and(|at| at <= now || !self.valid.contains(&now))
+    }
+}
+
+/// The time in which the first certificate of a text is valid.
+pub(crate) fn validity(certificate: &str) -> anyhow::Result<RangeInclusive<SystemTime>> {
+    Ok(pki::validities(certificate)?.swap_remove(0))
+}
+
+fn signer(state: &State, role: AuthorityRole, certificate: &str) -> u32 {
+    let Some(known) = state.authority(role) else { return 0 };
+    let former = known.former.as_ref().is_some_and(|former| pki::is_signed_by(certificate, &former.certificate));
+    match pki::is_signed_by(certificate, &known.certificate) {
+        true => known.number,
+        false if former => known.number.saturating_sub(1),
+        false => 0,
+    }
+}
+
+fn due(valid: &RangeInclusive<SystemTime>, lifetime: Duration, key: &KeyDigest) -> SystemTime {
+    let begun = *valid.start() + CLOCK_SLACK;
+    let length = valid.end().duration_since(begun).unwrap_or_default().min(lifetime);
+    // The digest of a key that was drawn is as good as a number that is drawn, and stays the same.
+    let share = u32::from(u16::from_be_bytes([key[0], key[1]]));
+    begun + length / 3 * 2 + length / 18 * share / (1 << 16)
+}
+
+#[cfg(test)]
+mod tests {
+    use net::pki::{CertificateAuthority, LEAF_VALIDITY};
+    use types::{ClusterId, NodeId};
+
+    use super::*;
+
+    const DAY: Duration = Duration::from_hours(24);
+
+    #[test]
+    fn certificates_are_renewed_after_two_thirds_of_their_life_and_not_all_at_once() {
+        let now = SystemTime::UNIX_EPOCH + 20_000 * DAY;
+        let (valid, lifetime) = (|days: u32| now - CLOCK_SLACK..=now + days * DAY, 90 * DAY);
+        let at = |first, days| due(&valid(days), lifetime, &[first; 32]).duration_since(now).unwrap();
+        assert_eq!(at(0, 90), 60 * DAY);
+        assert!(at(128, 90) > 62 * DAY && at(128, 90) < 63 * DAY);
+        assert!(at(255, 90) > 64 * DAY && at(255, 90) < 65 * DAY);
+        assert_eq!(at(7, 365), at(7, 90), "one of an operator has another length");
+        assert_eq!(at(0, 9), 6 * DAY);
+    }
+
+    #[test]
+    fn a_certificate_that_is_not_in_date_is_due_and_one_of_another_authority_never() {
+        let now = SystemTime::UNIX_EPOCH + 20_000 * DAY;
+        let certificate = CertificateAuthority::create("nodes", now).unwrap();
+        let certificate = certificate.issue_node(ClusterId([7; 16]), NodeId(1), &[], now).unwrap().certificate;
+        let other = Outlook::of(&State::default(), AuthorityRole::Node, &certificate, 90 * DAY).unwrap();
+        assert_eq!((other.authority, other.renews, *other.valid.end()), (0, None, now + LEAF_VALIDITY));
+        assert!(!other.is_due(now + 400 * DAY));
+        let own = Outlook { renews: Some(now + 60 * DAY), ..other };
+        let due = [59, 60, 400].map(|days: u32| own.is_due(now + days * DAY));
+        assert_eq!(due, [false, true, true]);
+        assert!(own.is_due(now - DAY), "a clock was wrong");
+    }
+}
