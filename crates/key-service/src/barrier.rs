@@ -21,7 +21,7 @@ use sha2::Sha256;
 use types::ClusterId;
 use zeroize::Zeroizing;
 
-use crate::bytes::{Reader, put_prefixed};
+use crate::encoding::{Reader, put_prefixed};
 use crate::memory::LockedKey;
 use crate::random;
 use crate::xchacha::{self, NONCE_BYTES, TAG_BYTES};

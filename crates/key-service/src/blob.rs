@@ -1,20 +1,20 @@
 //! Ciphertext blobs: what Encrypt and GenerateDataKey give to callers, and Decrypt takes back.
 //!
-//! A blob is the key blob of `committed.rs`, sealed by key material, with the canonical encryption context as AAD. Its
+//! A blob is the key blob of `committing_aead.rs`, sealed by key material, with the canonical encryption context as AAD. Its
 //! header says which key and which material; the wrapped data keys of secrets have the same form.
 
 use types::{AccountId, KeyId, Plaintext};
 
-use crate::bytes::Reader;
-use crate::committed::{self, Cause, KeyKind, Refused, SALT_BYTES, SealingKey};
+use crate::committing_aead::{self, Cause, KeyKind, Refused, SALT_BYTES, SealingKey};
 use crate::context::EncryptionContext;
-use crate::material::KeyMaterial;
+use crate::encoding::Reader;
+use crate::key_material::KeyMaterial;
 use crate::random;
 
 /// Bytes of a ciphertext blob, by the model of KMS.
 pub const MAX_BYTES: usize = 6_144;
 /// Bytes that a blob has more than its plaintext.
-pub const OVERHEAD_BYTES: usize = committed::KEY_BLOB_OVERHEAD;
+pub const OVERHEAD_BYTES: usize = committing_aead::KEY_BLOB_OVERHEAD;
 
 /// The key that a ciphertext blob names.
 ///
@@ -72,7 +72,7 @@ impl KeyMaterial {
         if !(1..=MAX_BYTES - OVERHEAD_BYTES).contains(&plaintext.len()) {
             return Err(Refused(Cause::Format));
         }
-        Ok(committed::seal_blob(salt, &self.name(), self.secret(), context.canonical(), plaintext))
+        Ok(committing_aead::seal_blob(salt, &self.name(), self.secret(), context.canonical(), plaintext))
     }
 
     /// Decrypts what [`Self::encrypt`] encrypted under this material with an equal context.
@@ -83,7 +83,7 @@ impl KeyMaterial {
         if !(OVERHEAD_BYTES + 1..=MAX_BYTES).contains(&blob.len()) {
             return Err(Refused(Cause::Format));
         }
-        let mut opened = committed::open_blob(&self.name(), self.secret(), context.canonical(), blob)?;
+        let mut opened = committing_aead::open_blob(&self.name(), self.secret(), context.canonical(), blob)?;
         Ok(Plaintext::new(std::mem::take(&mut *opened)))
     }
 }
@@ -141,7 +141,7 @@ mod tests {
         for bit in 0..context.canonical().len() * 8 {
             let by = material.name();
             let changed = flipped(context.canonical(), bit);
-            let refused = committed::open_blob(&by, material.secret(), &changed, &blob).unwrap_err();
+            let refused = committing_aead::open_blob(&by, material.secret(), &changed, &blob).unwrap_err();
             assert_eq!(refused, Refused(Cause::Commitment), "bit {bit} of the context");
         }
     }

@@ -2,7 +2,7 @@
 
 use types::{SecretArn, VersionId};
 
-use crate::bytes::{length, put_prefixed};
+use crate::encoding::{length, put_prefixed};
 
 /// Bytes of an encryption context in its canonical form.
 pub const CONTEXT_BYTES: usize = 8 << 10;

@@ -4,7 +4,7 @@ use std::fmt;
 
 use types::{Plaintext, SecretArn, ValueKind, VersionId};
 
-use crate::committed::{self, Refused, SALT_BYTES, SUITE};
+use crate::committing_aead::{self, Refused, SALT_BYTES, SUITE};
 use crate::context::value_aad;
 use crate::memory::LockedKey;
 use crate::random;
@@ -42,7 +42,7 @@ impl DataKey {
         value: &Plaintext,
     ) -> Vec<u8> {
         let aad = value_aad(SUITE, arn, version, kind_number(kind));
-        committed::seal_value(salt, &self.0, &aad, value.expose_secret())
+        committing_aead::seal_value(salt, &self.0, &aad, value.expose_secret())
     }
 
     /// Decrypts what [`Self::encrypt_value`] encrypted for the same version and kind.
@@ -57,7 +57,7 @@ impl DataKey {
         ciphertext: &[u8],
     ) -> Result<Plaintext, Refused> {
         let aad = value_aad(SUITE, arn, version, kind_number(kind));
-        let mut value = committed::open_value(&self.0, &aad, ciphertext)?;
+        let mut value = committing_aead::open_value(&self.0, &aad, ciphertext)?;
         Ok(Plaintext::new(std::mem::take(&mut *value)))
     }
 }

@@ -7,9 +7,9 @@ use sha2::Sha256;
 use types::{Namespace, Plaintext, SecretName, ValueKind, VersionId};
 
 use crate::barrier::{Barrier, OpenError, SealedKind};
-use crate::bytes::length;
-use crate::committed::account_digits;
+use crate::committing_aead::account_digits;
 use crate::data_key::kind_number;
+use crate::encoding::length;
 use crate::memory::LockedKey;
 use crate::random;
 

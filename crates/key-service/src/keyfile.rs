@@ -11,8 +11,8 @@ use sha2::Sha256;
 use types::text::{self, NotText};
 use zeroize::Zeroizing;
 
-use crate::committed::{self, KeyKind, SealingKey};
-use crate::files;
+use crate::atomic_file;
+use crate::committing_aead::{self, KeyKind, SealingKey};
 use crate::memory::LockedKey;
 use crate::provider::{ProviderError, ProviderKind, RootKey, RootKeyProvider, Unattended};
 use crate::random;
@@ -87,7 +87,7 @@ impl Keyfile {
         let path = path.into();
         let mut text = Zeroizing::new([b'\n'; 65]);
         hex::encode_to_slice(random::key().expose_secret(), &mut text[..64]).expect("32 bytes are 64 digits");
-        files::create_durable(&path, text.as_slice()).map_err(io_error("create", &path))?;
+        atomic_file::create_durable(&path, text.as_slice()).map_err(io_error("create", &path))?;
         Self::open(path)
     }
 
@@ -115,11 +115,11 @@ impl RootKeyProvider for Keyfile {
     }
 
     fn wrap(&self, root: &RootKey, aad: &[u8]) -> Result<Vec<u8>, ProviderError> {
-        Ok(committed::wrap_key(&random::bytes(), &NAME, &self.key()?, aad, root.expose_secret()))
+        Ok(committing_aead::wrap_key(&random::bytes(), &NAME, &self.key()?, aad, root.expose_secret()))
     }
 
     fn unwrap(&self, wrapped: &[u8], aad: &[u8]) -> Result<RootKey, ProviderError> {
-        let root = committed::unwrap_key(&NAME, &self.key()?, aad, wrapped);
+        let root = committing_aead::unwrap_key(&NAME, &self.key()?, aad, wrapped);
         root.map(RootKey::from_secret).map_err(|_| ProviderError::Refused)
     }
 

@@ -19,16 +19,16 @@ use std::path::{Path, PathBuf};
 
 use types::{ClusterId, Timestamp};
 
+use crate::atomic_file;
 use crate::barrier::Barrier;
-use crate::bytes::put_prefixed;
-use crate::committed::{self, KeyKind, SealingKey};
-use crate::files;
+use crate::committing_aead::{self, KeyKind, SealingKey};
+use crate::encoding::put_prefixed;
 use crate::memory::LockedKey;
 use crate::provider::{ProviderError, ProviderFailure, ProviderName, RootKey, RootKeyProvider};
 use crate::random;
 
-pub use change::{ChangeError, PendingRekey, ProviderReport, VerifyError};
-pub use format::KeyringFormatError;
+pub use self::change::{ChangeError, PendingRekey, ProviderReport, VerifyError};
+pub use self::format::KeyringFormatError;
 
 const MAX_WRAPS: usize = 16;
 const MAX_TERMS: usize = 1024;
@@ -193,7 +193,7 @@ impl Keyring {
     /// # Errors
     /// [`KeyringError::Io`].
     pub fn store(&self, path: &Path) -> Result<(), KeyringError> {
-        files::replace_durable(path, &self.encode()).map_err(|source| KeyringError::Io {
+        atomic_file::replace_durable(path, &self.encode()).map_err(|source| KeyringError::Io {
             what: "write",
             path: path.to_owned(),
             source,
@@ -311,7 +311,7 @@ impl Wrap {
 
 impl SealedTerm {
     fn new(
-        salt: &[u8; committed::SALT_BYTES],
+        salt: &[u8; committing_aead::SALT_BYTES],
         cluster: ClusterId,
         number: u32,
         created: Option<Timestamp>,
@@ -321,13 +321,13 @@ impl SealedTerm {
         // At the beginning of 1970 there was no clock; such a time counts as unknown, as the file has it.
         let created = created.filter(|created| created.as_millis() > 0);
         let aad = term_aad(cluster, number, created);
-        let sealed = committed::wrap_key(salt, &root_name(cluster), root.expose_secret(), &aad, term);
+        let sealed = committing_aead::wrap_key(salt, &root_name(cluster), root.expose_secret(), &aad, term);
         Self { number, created, sealed }
     }
 
     fn open(&self, cluster: ClusterId, root: &RootKey) -> Option<LockedKey> {
         let aad = term_aad(cluster, self.number, self.created);
-        committed::unwrap_key(&root_name(cluster), root.expose_secret(), &aad, &self.sealed).ok()
+        committing_aead::unwrap_key(&root_name(cluster), root.expose_secret(), &aad, &self.sealed).ok()
     }
 }
 

@@ -10,7 +10,7 @@
 //!
 //! Two modes are in use. Barrier records, of which a million are opened at a start, are plain
 //! XChaCha20-Poly1305 under a subkey of the term with a random nonce. Everything that wraps a key, and the
-//! values, go through the key-committing mode of `committed.rs`, because there more than one key is a
+//! values, go through the key-committing mode of `committing_aead.rs`, because there more than one key is a
 //! candidate and Poly1305 alone does not say which one made a ciphertext. No mode ever tries keys: a header
 //! names the key, and a key that is not there is an error.
 //!
@@ -21,58 +21,58 @@
 //! ciphertext is kept (`storage`). Nothing here reads the environment or logs. Keys are `LockedKey`s, in locked pages
 //! (`memory.rs`). Providers block: a passphrase takes seconds, a token has its own pace.
 
+mod atomic_file;
 mod barrier;
 pub mod blob;
-mod bytes;
-#[cfg(test)]
-mod collision;
-mod committed;
+mod committing_aead;
 mod context;
 mod data_key;
-#[cfg(feature = "testing")]
-mod exposed;
-mod files;
+mod encoding;
 #[cfg(test)]
 mod golden;
 mod idempotency;
+mod key_material;
 mod keyfile;
 mod keyring;
-mod material;
+mod local_terms;
 pub mod memory;
-mod own_terms;
 mod passphrase;
 pub mod password;
 pub mod pkcs11;
+#[cfg(test)]
+mod poly1305_collision;
 mod provider;
 mod random;
+mod secret_chain;
 pub mod shamir;
-mod successor;
-mod term_bounds;
+mod term_limits;
 mod term_proof;
+#[cfg(feature = "testing")]
+mod testing;
 mod transfer;
 mod xchacha;
 
-pub use barrier::{Barrier, OpenError, SealedKind, record_term};
-pub use blob::BlobHeader;
-pub use committed::Refused;
-pub use context::{CONTEXT_BYTES, ContextError, EncryptionContext, secret_context};
-pub use data_key::DataKey;
-pub use idempotency::IdempotencyKey;
-pub use keyfile::Keyfile;
-pub use keyring::{
+pub use crate::barrier::{Barrier, OpenError, SealedKind, record_term};
+pub use crate::blob::BlobHeader;
+pub use crate::committing_aead::Refused;
+pub use crate::context::{CONTEXT_BYTES, ContextError, EncryptionContext, secret_context};
+pub use crate::data_key::DataKey;
+pub use crate::idempotency::IdempotencyKey;
+pub use crate::key_material::KeyMaterial;
+pub use crate::keyfile::Keyfile;
+pub use crate::keyring::{
     ChangeError, Keyring, KeyringError, KeyringFormatError, PendingRekey, ProviderReport, UnsealError, Unsealed,
     VerifyError,
 };
-pub use material::KeyMaterial;
-pub use memory::LockedKey;
-pub use passphrase::{Candidates, MAX_CANDIDATES, Passphrase, PassphraseCost, passphrase_cost};
-pub use pkcs11::{Pkcs11, Pkcs11Config};
-pub use provider::{
+pub use crate::memory::LockedKey;
+pub use crate::passphrase::{Candidates, MAX_CANDIDATES, Passphrase, PassphraseCost, passphrase_cost};
+pub use crate::pkcs11::{Pkcs11, Pkcs11Config};
+pub use crate::provider::{
     Attended, ProviderError, ProviderFailure, ProviderKind, ProviderName, RootKey, RootKeyProvider, Unattended,
 };
-pub use random::{bytes as random, plaintext as random_plaintext};
-pub use shamir::{Shamir, Share, ShareError, ShareSet};
-pub use successor::{open_successor, seal_successor};
-pub use term_bounds::{TermBounds, TermDue};
-pub use term_proof::TermPublicKey;
-pub use transfer::{TransferKey, TransferRefused};
+pub use crate::random::{bytes as random, plaintext as random_plaintext};
+pub use crate::secret_chain::{open_successor, seal_successor};
+pub use crate::shamir::{Shamir, Share, ShareError, ShareSet};
+pub use crate::term_limits::{TermBounds, TermDue};
+pub use crate::term_proof::TermPublicKey;
+pub use crate::transfer::{TransferKey, TransferRefused};

@@ -4,7 +4,7 @@
 //! wrap = version u8 = 1 | memory KiB u32 | passes u32 | lanes u32 | salt 16 | key blob
 //! ```
 //!
-//! The key blob is the root key under the derived key, see `committed.rs`; its AAD is the given one, then all of the
+//! The key blob is the root key under the derived key, see `committing_aead.rs`; its AAD is the given one, then all of the
 //! wrap before it. It commits to its key, so no ciphertext can be made that opens under many passphrases at once and
 //! tells which of them is right.
 
@@ -16,8 +16,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use argon2::{Algorithm, Argon2, Params, Version};
 use zeroize::Zeroizing;
 
-use crate::bytes::Reader;
-use crate::committed::{self, KeyKind, SealingKey};
+use crate::committing_aead::{self, KeyKind, SealingKey};
+use crate::encoding::Reader;
 use crate::memory::{KEY_BYTES, LockedKey};
 use crate::provider::{Attended, ProviderError, ProviderKind, RootKey, RootKeyProvider};
 use crate::random;
@@ -149,7 +149,7 @@ impl Passphrase {
         [memory_kib, passes, lanes].iter().for_each(|number| wrap.extend_from_slice(&number.to_le_bytes()));
         wrap.extend_from_slice(salt);
         let key = derive(passphrase, cost, salt)?;
-        let blob = committed::wrap_key(blob_salt, &NAME, &key, &[aad, &wrap].concat(), root.expose_secret());
+        let blob = committing_aead::wrap_key(blob_salt, &NAME, &key, &[aad, &wrap].concat(), root.expose_secret());
         wrap.extend_from_slice(&blob);
         Ok(wrap)
     }
@@ -199,7 +199,7 @@ impl RootKeyProvider for Passphrase {
         let aad = [aad, head].concat();
         for place in self.order() {
             let key = derive(&self.candidates[place], cost, salt)?;
-            if let Ok(root) = committed::unwrap_key(&NAME, &key, &aad, blob) {
+            if let Ok(root) = committing_aead::unwrap_key(&NAME, &key, &aad, blob) {
                 self.opened.store(place, Ordering::Relaxed);
                 return Ok(RootKey::from_secret(root));
             }

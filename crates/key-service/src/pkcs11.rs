@@ -11,10 +11,10 @@
 //!
 //! The token encrypts a wrapping key, drawn for one wrap, by AES-GCM under a key that it made and does not give away.
 //! The AAD there is `"conclave/pkcs11/v1" | SHA-256(aad)`. The key blob is the root key under the wrapping key, see
-//! `committed.rs`, its AAD the given one, then all of the wrap before it: GCM by itself commits to no key.
+//! `committing_aead.rs`, its AAD the given one, then all of the wrap before it: GCM by itself commits to no key.
 
 mod helper;
-mod pin;
+mod pin_guard;
 mod protocol;
 mod token;
 
@@ -32,17 +32,17 @@ use std::time::Duration;
 use sha2::{Digest, Sha256};
 use zeroize::Zeroizing;
 
-use crate::bytes::{Reader, put_prefixed};
-use crate::committed::{self, KeyKind, SealingKey};
+use self::pin_guard::{PinOf, PinState, REFUSALS};
+use self::protocol::{Answer, Request};
+use crate::committing_aead::{self, KeyKind, SealingKey};
+use crate::encoding::{Reader, put_prefixed};
 use crate::keyfile;
 use crate::memory::LockedKey;
 use crate::provider::{ProviderError, ProviderKind, RootKey, RootKeyProvider, Unattended};
 use crate::random;
-use pin::{PinOf, PinState, REFUSALS};
-use protocol::{Answer, Request};
 
-pub use helper::main as helper_main;
-pub use token::{InvalidToken, PKCS11_HELPER, Token, token_timeout_s};
+pub use self::helper::main as helper_main;
+pub use self::token::{InvalidToken, PKCS11_HELPER, Token, token_timeout_s};
 
 const VERSION: u8 = 1;
 const AAD_LABEL: &[u8] = b"conclave/pkcs11/v1";
@@ -232,7 +232,7 @@ impl RootKeyProvider for Pkcs11 {
         wrap.extend_from_slice(iv);
         put_prefixed(&mut wrap, encrypted);
         let blob =
-            committed::wrap_key(&random::bytes(), &NAME, &wrapping, &[aad, &wrap].concat(), root.expose_secret());
+            committing_aead::wrap_key(&random::bytes(), &NAME, &wrapping, &[aad, &wrap].concat(), root.expose_secret());
         wrap.extend_from_slice(&blob);
         Ok(wrap)
     }
@@ -285,7 +285,7 @@ impl<'a> Wrap<'a> {
     }
 
     fn open(&self, wrapping: &LockedKey, aad: &[u8]) -> Result<RootKey, ProviderError> {
-        let root = committed::unwrap_key(&NAME, wrapping, &[aad, self.head].concat(), self.blob);
+        let root = committing_aead::unwrap_key(&NAME, wrapping, &[aad, self.head].concat(), self.blob);
         root.map(RootKey::from_secret).map_err(|_| ProviderError::Refused)
     }
 }

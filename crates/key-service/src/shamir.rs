@@ -4,25 +4,25 @@
 //! wrap = version u8 = 1 | threshold u8 | count u8 | set 8 | digest 16 of each share, by index | key blob
 //! ```
 //!
-//! The key blob is the root key under the shared key, see `committed.rs`; its AAD is the given one, then all of the
+//! The key blob is the root key under the shared key, see `committing_aead.rs`; its AAD is the given one, then all of the
 //! wrap before it. The digests name a share that claims to be of the set and is forged; a share is 32 random bytes, of
 //! which a digest tells nothing. The commitment of the blob has the last word: it refuses any other key.
 
-mod field;
+mod gf256;
 mod share;
 
 use std::fmt;
 
 use sha2::{Digest, Sha256};
 
-use crate::bytes::Reader;
-use crate::committed::{self, KeyKind, SealingKey};
+use crate::committing_aead::{self, KeyKind, SealingKey};
+use crate::encoding::Reader;
 use crate::keyring::Keyring;
 use crate::memory::LockedKey;
 use crate::provider::{Attended, ProviderError, ProviderKind, ProviderName, RootKey, RootKeyProvider};
 use crate::random;
 
-pub use share::{SET_BYTES, Share, ShareFormatError, ShareSet};
+pub use self::share::{SET_BYTES, Share, ShareFormatError, ShareSet};
 
 /// The most shares of a set.
 pub const MAX_SHARES: u8 = 32;
@@ -113,7 +113,7 @@ impl Shamir {
         }
         let (key, set) = (random::key(), ShareSet(random::bytes()));
         let deal = || {
-            let dealt = field::split(&key, threshold, count, random::fill);
+            let dealt = gf256::split(&key, threshold, count, random::fill);
             let number = |(index, secret)| Share { set, threshold, count, index, secret };
             (1..=count).zip(dealt).map(number).collect::<Vec<Share>>()
         };
@@ -170,15 +170,20 @@ impl Shamir {
     fn wrap_with(&self, count: u8, digests: &[u8], root: &RootKey, aad: &[u8]) -> Vec<u8> {
         let head = [&[VERSION, self.threshold, count][..], &self.set.0, digests].concat();
         let key = self.key();
-        let blob =
-            committed::wrap_key(&random::bytes(), &self.name(), &key, &[aad, &head].concat(), root.expose_secret());
+        let blob = committing_aead::wrap_key(
+            &random::bytes(),
+            &self.name(),
+            &key,
+            &[aad, &head].concat(),
+            root.expose_secret(),
+        );
         [head, blob].concat()
     }
 
     /// The key that was shared, if the shares are right.
     fn key(&self) -> LockedKey {
         let needed = self.shares.iter().take(usize::from(self.threshold));
-        field::combine(needed.map(|share| (share.index, &share.secret)))
+        gf256::combine(needed.map(|share| (share.index, &share.secret)))
     }
 
     fn name(&self) -> SealingKey {
@@ -223,7 +228,7 @@ impl RootKeyProvider for Shamir {
     fn unwrap(&self, wrapped: &[u8], aad: &[u8]) -> Result<RootKey, ProviderError> {
         let wrap = Wrap::parse(wrapped)?;
         self.check(&wrap)?;
-        let root = committed::unwrap_key(&self.name(), &self.key(), &[aad, wrap.head].concat(), wrap.blob);
+        let root = committing_aead::unwrap_key(&self.name(), &self.key(), &[aad, wrap.head].concat(), wrap.blob);
         root.map(RootKey::from_secret).map_err(|_| ShareError::OtherKey.into())
     }
 

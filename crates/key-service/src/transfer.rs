@@ -22,7 +22,7 @@ use types::ClusterId;
 use zeroize::Zeroizing;
 
 use crate::barrier::{Barrier, SUBKEYS_BYTES, Term};
-use crate::bytes::Reader;
+use crate::encoding::Reader;
 use crate::xchacha::{self, NONCE_BYTES, TAG_BYTES};
 
 const PUBLIC_KEY_BYTES: usize = 32;

@@ -5,6 +5,7 @@
 //! clock and no randomness: callers bring those.
 
 pub mod address;
+pub mod audit_chain;
 pub mod bootstrap;
 pub mod consistency;
 pub mod csv;
@@ -22,28 +23,27 @@ pub mod principal;
 pub mod report;
 pub mod rotation;
 pub mod shell;
-pub mod steps;
 pub mod text;
 pub mod time;
 pub mod tls_details;
 pub mod tls_mode;
-pub mod trail;
+pub mod work_budget;
 
-pub use consistency::Consistency;
-pub use decimal::Decimal;
-pub use error::{ApiError, ErrorCode, GrpcStatus};
-pub use identity::{GroupName, IamPath, IdentityKind, PolicyName, RoleName, SessionName, UniqueId, UserName};
-pub use ids::{ClusterId, KeyId, NodeId, ProposalId};
-pub use month::Month;
-pub use names::{
+pub use crate::audit_chain::{TrailChain, TrailFault};
+pub use crate::consistency::Consistency;
+pub use crate::decimal::Decimal;
+pub use crate::error::{ApiError, ErrorCode, GrpcStatus};
+pub use crate::identity::{GroupName, IamPath, IdentityKind, PolicyName, RoleName, SessionName, UniqueId, UserName};
+pub use crate::ids::{ClusterId, KeyId, NodeId, ProposalId};
+pub use crate::month::Month;
+pub use crate::names::{
     AccountId, AliasName, NameError, Namespace, Region, SecretArn, SecretId, SecretName, StagingLabel, Tag, ValueKind,
     VersionId,
 };
-pub use plaintext::{Plaintext, SecretBytes};
-pub use principal::{AccessKeyId, Principal, SessionPrincipal, UserPrincipal};
-pub use rotation::RotationStep;
-pub use steps::Steps;
-pub use time::Timestamp;
-pub use tls_details::TlsDetails;
-pub use tls_mode::TlsMode;
-pub use trail::{TrailChain, TrailFault};
+pub use crate::plaintext::{Plaintext, SecretBytes};
+pub use crate::principal::{AccessKeyId, Principal, SessionPrincipal, UserPrincipal};
+pub use crate::rotation::RotationStep;
+pub use crate::time::Timestamp;
+pub use crate::tls_details::TlsDetails;
+pub use crate::tls_mode::TlsMode;
+pub use crate::work_budget::Steps;

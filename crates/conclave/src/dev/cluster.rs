@@ -14,7 +14,7 @@ use types::shell::{path_text, quoted};
 
 use super::layout::{Layout, NodeEntry};
 use super::options::{DevOptions, Ports, Remembered};
-use super::{env, node, renewal};
+use super::{certificates, env, node};
 
 /// The node that starts the cluster.
 const FIRST: NodeId = NodeId(1);
@@ -48,7 +48,7 @@ impl DevCluster {
                 let credentials = env::remembered(&layout)?;
                 options.must_fit(&remembered, &credentials)?;
                 let account = operator::account(&remembered.account_id)?;
-                renewal::renew(&layout, account, remembered.nodes().map(|(id, _)| id), SystemTime::now())?;
+                certificates::renew(&layout, account, remembered.nodes().map(|(id, _)| id), SystemTime::now())?;
                 (remembered, credentials)
             }
             None => make(&layout, options).context("cannot make the cluster")?,

@@ -4,12 +4,12 @@
 //! their own, and adds the nodes through the API. It never starts a node again by itself; `restart-node` does, from
 //! another terminal.
 
+mod certificates;
 mod cluster;
 mod env;
 mod layout;
 mod node;
 mod options;
-mod renewal;
 
 use std::ffi::OsString;
 use std::io::Write;

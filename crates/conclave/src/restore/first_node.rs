@@ -20,9 +20,9 @@ use server::SystemClock;
 use state::{Authority, AuthorityRole, Found, Level, Lineage, State};
 use types::{ClusterId, NodeId};
 
-use super::audit::AuditRestore;
-use super::clients::{Clients, has_rotated_server_ca};
-use super::opened::States;
+use super::audit_trail::AuditRestore;
+use super::client_cas::{Clients, has_rotated_server_ca};
+use super::decrypt::States;
 
 /// Time for which the certificates of a node are valid. It renews them by itself.
 const CERTIFICATE_LIFETIME: Duration = Duration::from_hours(90 * 24);

@@ -11,15 +11,16 @@
 //! first_node    the next life of the cluster (`state/src/founding.rs`), in two directories
 //! ```
 
-mod audit;
-mod clients;
+mod audit_trail;
+mod client_cas;
+mod decrypt;
 mod first_node;
-mod old_members;
-mod opened;
+mod former_members;
 mod rehearsal;
-mod revoked;
-mod sources;
+mod revocation;
+mod selection;
 mod summary;
+
 #[cfg(test)]
 mod tests;
 
@@ -34,12 +35,12 @@ use serde_json::json;
 use server::SystemClock;
 use state::State;
 
-use self::audit::AuditRestore;
-use self::clients::Clients;
+use self::audit_trail::AuditRestore;
+use self::client_cas::Clients;
+use self::decrypt::States;
 use self::first_node::{Beginning, Made};
-use self::opened::States;
-use self::revoked::Revoked;
-use self::sources::Sources;
+use self::revocation::Revoked;
+use self::selection::Sources;
 use self::summary::Summary;
 
 /// The configuration of the service that the package installs.
@@ -55,9 +56,9 @@ pub(crate) fn run(args: &RestoreArgs, output: Output) -> anyhow::Result<()> {
 
 async fn restore(args: &RestoreArgs, output: Output) -> anyhow::Result<()> {
     let now = SystemClock.now();
-    let sources = sources::choose(args).await?;
+    let sources = selection::choose(args).await?;
     let progress = Progress::start();
-    let mut states = Box::pin(opened::open(&sources, args, &progress)).await?;
+    let mut states = Box::pin(decrypt::open(&sources, args, &progress)).await?;
     progress.phase("reading the audit trail");
     states.audit = Box::pin(AuditRestore::read(&sources.place, &states, args, now)).await?.into();
     let mut state = one_of(&states)?;
@@ -114,7 +115,7 @@ async fn prepare(args: &RestoreArgs, sources: &Sources, states: &States, state: 
         (Beginning::of_another(states, &state, &at_hand.refs(), clients, keyfile, token)?, Ok(Vec::new()))
     } else {
         let (cluster, remains) = (states.newest().header.cluster, states.remains()?);
-        let silent = old_members::must_be_gone(cluster, &remains, &state, &clients.trusted).await;
+        let silent = former_members::must_be_gone(cluster, &remains, &state, &clients.trusted).await;
         (Beginning::of_same(states, state, sources.last(), clients, args)?, silent)
     };
     beginning.check(args)?;

@@ -20,10 +20,10 @@ use tokio::process::{Child, Command};
 use tokio::signal::unix::{SignalKind, signal};
 use types::StagingLabel;
 
-use super::clients::Clients;
+use super::client_cas::Clients;
+use super::decrypt::States;
 use super::first_node::{Beginning, Made};
-use super::old_members::serves;
-use super::opened::States;
+use super::former_members::serves;
 
 /// This program, also after its file has been replaced by a newer one.
 const OWN_PROGRAM: &str = "/proc/self/exe";

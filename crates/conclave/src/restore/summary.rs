@@ -9,9 +9,9 @@ use serde_json::{Value, json};
 use state::{Ended, State};
 use types::Timestamp;
 
-use super::audit::AuditRestore;
-use super::opened::States;
-use super::revoked::Revoked;
+use super::audit_trail::AuditRestore;
+use super::decrypt::States;
+use super::revocation::Revoked;
 
 /// The security-relevant sections of `conclave.toml`. A backup holds no node configuration.
 const NOT_RESTORED: [&str; 6] = ["oidc", "rotation", "audit", "notify", "console", "limits"];

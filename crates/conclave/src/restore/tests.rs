@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use backups::BackupName;
 use clap::Parser;
-use cli::operator::{Credentials, InitOptions, InitProvider, OperatorDir};
+use cli::operator::{Credentials, InitOptions, InitProvider, OperatorDir, init};
 use consensus::{HalfMade, check_data_dir};
 use key_service::{Barrier, Keyfile, SealedKind};
 use server::Config;
@@ -87,8 +87,8 @@ impl Lost {
     /// Returns the log indexes of the chosen and of the newest backup, and the files that were passed over.
     async fn used(&self, from: &Path, more: &[&str]) -> Result<(u64, u64, String), String> {
         let args = self.args(from, &self.operator.keyfile(), more);
-        let sources = sources::choose(&args).await.map_err(|error| format!("{error:#}"))?;
-        let states = Box::pin(opened::open(&sources, &args, &Progress::start())).await;
+        let sources = selection::choose(&args).await.map_err(|error| format!("{error:#}"))?;
+        let states = Box::pin(decrypt::open(&sources, &args, &Progress::start())).await;
         let states = states.map_err(|error| format!("{error:#}"))?;
         Ok((states.chosen.header.index, states.newest().header.index, states.passed_over.concat()))
     }
@@ -96,8 +96,8 @@ impl Lost {
     /// Restores into `node` and `data`.
     async fn restore(&self, backup: &Path, keyfile: &Path, more: &[&str]) -> anyhow::Result<(Beginning, Made)> {
         let args = self.args(backup, keyfile, more);
-        let sources = sources::choose(&args).await?;
-        let states = Box::pin(opened::open(&sources, &args, &Progress::start())).await?;
+        let sources = selection::choose(&args).await?;
+        let states = Box::pin(decrypt::open(&sources, &args, &Progress::start())).await?;
         let state = one_of(&states)?;
         let (beginning, made, _) = Box::pin(make(&args, &sources, &states, state)).await?;
         Ok((beginning, made))

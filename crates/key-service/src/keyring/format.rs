@@ -16,7 +16,7 @@ use sha2::{Digest, Sha256};
 use types::{ClusterId, Timestamp};
 
 use super::{Keyring, MAX_ID_BYTES, MAX_TERMS, MAX_WRAP_BYTES, MAX_WRAPS, SealedTerm, Wrap};
-use crate::bytes::{Reader, put_prefixed};
+use crate::encoding::{Reader, put_prefixed};
 use crate::provider::{ProviderKind, ProviderName};
 
 const MAGIC: &[u8; 8] = b"CKEYRING";

@@ -19,7 +19,7 @@ use cryptoki::types::AuthPin;
 use zeroize::Zeroizing;
 
 use super::protocol::{self, Answer, Request};
-use crate::bytes::put_prefixed;
+use crate::encoding::put_prefixed;
 use crate::keyfile;
 use crate::memory::KEY_BYTES;
 use crate::random;

@@ -4,7 +4,7 @@ use std::io::{self, Read, Write};
 
 use zeroize::Zeroizing;
 
-use crate::bytes::{Reader, put_prefixed};
+use crate::encoding::{Reader, put_prefixed};
 use crate::memory::KEY_BYTES;
 
 /// Bytes of a frame. It is less than a pipe holds.

@@ -12,7 +12,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use crate::files;
+use crate::atomic_file;
 
 const MAGIC: &str = "conclave refused pin v1";
 /// Bytes of a note that are looked at.
@@ -76,7 +76,7 @@ impl Refusals {
     pub(super) fn add(&self, pin: PinOf, state: PinState, note: Option<&Path>) -> io::Result<()> {
         let text = pin.note(&state);
         self.known().insert(pin, state);
-        note.map_or(Ok(()), |note| files::replace_durable(note, text.as_bytes()))
+        note.map_or(Ok(()), |note| atomic_file::replace_durable(note, text.as_bytes()))
     }
 
     /// Forgets what was noted: a PIN was taken.

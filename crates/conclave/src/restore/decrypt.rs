@@ -18,8 +18,8 @@ use storage::backup::BackupHeader;
 use types::Plaintext;
 use types::report::Usage;
 
-use super::audit::AuditRestore;
-use super::sources::{Position, SKIP_ADVICE, Source, Sources};
+use super::audit_trail::AuditRestore;
+use super::selection::{Position, SKIP_ADVICE, Source, Sources};
 
 const UNKNOWN_ANCESTRY: &str = "the cluster was restored more than once since the chosen backup, and this one does \
                                 not record whether it descends from it";

@@ -25,7 +25,7 @@ use subtle::ConstantTimeEq;
 use types::AccountId;
 use zeroize::Zeroizing;
 
-use crate::bytes::Reader;
+use crate::encoding::Reader;
 use crate::memory::LockedKey;
 use crate::xchacha::{self, NONCE_BYTES, TAG_BYTES};
 
@@ -271,7 +271,7 @@ impl Derived {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::collision::one_ciphertext_for_two;
+    use crate::poly1305_collision::one_ciphertext_for_two;
 
     const BY: SealingKey = SealingKey { kind: KeyKind::Material, account: None, id: *b"0123456789abcdef", number: 3 };
     const SALT: [u8; SALT_BYTES] = [7; SALT_BYTES];

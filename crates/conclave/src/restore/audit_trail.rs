@@ -19,7 +19,7 @@ use state::State;
 use tokio::runtime::Handle;
 use types::{NodeId, Timestamp};
 
-use super::opened::States;
+use super::decrypt::States;
 
 /// The default retention period, which applies to a restored node until its settings are copied.
 const DEFAULT_DAYS: u32 = 90;

@@ -3,7 +3,7 @@
 
 use crate::barrier::Barrier;
 use crate::data_key::DataKey;
-use crate::material::KeyMaterial;
+use crate::key_material::KeyMaterial;
 use crate::provider::RootKey;
 
 impl Barrier {

@@ -5,7 +5,7 @@ use std::fmt;
 use types::{AccountId, KeyId};
 
 use crate::barrier::Barrier;
-use crate::committed::{self, Cause, KeyKind, Refused, SALT_BYTES, SealingKey};
+use crate::committing_aead::{self, Cause, KeyKind, Refused, SALT_BYTES, SealingKey};
 use crate::context::EncryptionContext;
 use crate::data_key::DataKey;
 use crate::memory::LockedKey;
@@ -59,7 +59,7 @@ impl KeyMaterial {
     pub(crate) fn seal_with(&self, salt: &[u8; SALT_BYTES], barrier: &Barrier) -> Vec<u8> {
         let term = barrier.active_key_sealing_term();
         let aad = material_aad(self.account, self.key, self.number);
-        committed::wrap_key(salt, &term_name(barrier, term.number), &term.keys, &aad, &self.secret)
+        committing_aead::wrap_key(salt, &term_name(barrier, term.number), &term.keys, &aad, &self.secret)
     }
 
     /// Opens material that was sealed in this cluster, as this version of this key.
@@ -73,16 +73,16 @@ impl KeyMaterial {
         number: u32,
         sealed: &[u8],
     ) -> Result<Self, Refused> {
-        let term = committed::sealing_number(sealed)?;
+        let term = committing_aead::sealing_number(sealed)?;
         let sealing = barrier.term(term).ok_or(Refused(Cause::OtherKey))?;
         let aad = material_aad(account, key, number);
-        let secret = committed::unwrap_key(&term_name(barrier, term), &sealing.keys, &aad, sealed)?;
+        let secret = committing_aead::unwrap_key(&term_name(barrier, term), &sealing.keys, &aad, sealed)?;
         Ok(Self { account, key, number, secret })
     }
 
     /// The barrier term that sealed material names; nothing is checked by that.
     pub fn sealing_term(sealed: &[u8]) -> Option<u32> {
-        committed::sealing_number(sealed).ok()
+        committing_aead::sealing_number(sealed).ok()
     }
 
     /// Makes a data key and wraps it; the wrapped form opens only with an equal context.
@@ -109,7 +109,7 @@ impl KeyMaterial {
         data_key: &DataKey,
         context: &EncryptionContext,
     ) -> Vec<u8> {
-        committed::wrap_key(salt, &self.name(), &self.secret, context.canonical(), data_key.secret())
+        committing_aead::wrap_key(salt, &self.name(), &self.secret, context.canonical(), data_key.secret())
     }
 
     /// Unwraps a data key that this material wrapped under an equal context.
@@ -117,7 +117,7 @@ impl KeyMaterial {
     /// # Errors
     /// [`Refused`]; it does not say which of key, context and bytes was wrong.
     pub fn unwrap_data_key(&self, wrapped: &[u8], context: &EncryptionContext) -> Result<DataKey, Refused> {
-        committed::unwrap_key(&self.name(), &self.secret, context.canonical(), wrapped).map(DataKey::from_secret)
+        committing_aead::unwrap_key(&self.name(), &self.secret, context.canonical(), wrapped).map(DataKey::from_secret)
     }
 
     pub(crate) const fn secret(&self) -> &LockedKey {
@@ -141,7 +141,7 @@ fn term_name(barrier: &Barrier, term: u32) -> SealingKey {
 
 /// `"kms-material" | account 12 | key id 16 | number u32`.
 fn material_aad(account: AccountId, key: KeyId, number: u32) -> Vec<u8> {
-    let account = committed::account_digits(account.number());
+    let account = committing_aead::account_digits(account.number());
     [b"kms-material".as_slice(), &account, &key.0, &number.to_le_bytes()].concat()
 }
 

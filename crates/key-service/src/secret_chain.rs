@@ -6,7 +6,7 @@ use hkdf::Hkdf;
 use sha2::Sha256;
 use zeroize::Zeroizing;
 
-use crate::committed::{self, Refused};
+use crate::committing_aead::{self, Refused};
 use crate::memory::LockedKey;
 use crate::random;
 
@@ -17,7 +17,7 @@ const LABEL: &[u8] = b"conclave/successor/v1";
 /// # Panics
 /// When the operating system has no randomness.
 pub fn seal_successor(secret: &[u8], under: &[u8]) -> Vec<u8> {
-    committed::seal_value(&random::bytes(), &key_of(under), LABEL, secret)
+    committing_aead::seal_value(&random::bytes(), &key_of(under), LABEL, secret)
 }
 
 /// Opens what [`seal_successor`] sealed.
@@ -25,7 +25,7 @@ pub fn seal_successor(secret: &[u8], under: &[u8]) -> Vec<u8> {
 /// # Errors
 /// [`Refused`].
 pub fn open_successor(sealed: &[u8], under: &[u8]) -> Result<Zeroizing<Vec<u8>>, Refused> {
-    committed::open_value(&key_of(under), LABEL, sealed)
+    committing_aead::open_value(&key_of(under), LABEL, sealed)
 }
 
 fn key_of(secret: &[u8]) -> LockedKey {
