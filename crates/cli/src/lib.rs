@@ -4,29 +4,26 @@
 //! the binary, which gives them to [`run`]. It uses the public modules here, so that both sides read files, name faults
 //! and make certificates in the same way.
 
-mod arguments;
 mod commands;
 mod connection;
-pub mod failure;
-pub(crate) mod input;
-pub mod opening;
-pub mod operator;
+mod error;
+mod input;
 pub mod output;
-pub mod progress;
-mod stdio;
-pub mod store;
-mod typed;
-mod value;
+mod parser;
+mod prompt;
 
 use std::path::Path;
 use std::process::ExitCode;
 
 use key_service::Barrier;
 
-pub use crate::arguments::{DEV_SECRET_ACCESS_KEY, DevArgs, DevCommand, RestoreArgs, ServerArgs, Typed};
-
-use crate::arguments::Command;
 use crate::output::Output;
+use crate::parser::{Command, aliases};
+
+pub use crate::commands::backup::{keyring, store};
+pub use crate::commands::operator;
+pub use crate::commands::restore::{RestoreArgs, Typed};
+pub use crate::parser::{DEV_SECRET_ACCESS_KEY, DevArgs, DevCommand, ServerArgs};
 
 /// Opens the barrier terms of the node with a configuration, by what needs no operator. Also returns the days for which
 /// that node keeps audit records.
@@ -50,12 +47,12 @@ pub struct Binary {
 /// Carries out the command line of this process, and returns its exit status.
 pub fn run(binary: &Binary) -> ExitCode {
     commands::completions::answer();
-    let cli = arguments::parse();
+    let cli = aliases::parse();
     let output = match Output::chosen(cli.output, matches!(cli.command, Command::Usage(_))) {
         Ok(output) => output,
         // A node does not stay down for the form of an answer.
         Err(_) if matches!(cli.command, Command::Server(_)) => Output::default(),
-        Err(error) => return failure::report(&error.into(), Output::default()),
+        Err(error) => return error::report(&error.into(), Output::default()),
     };
     let done = match cli.command {
         Command::Server(args) => (binary.server)(&args, output),
@@ -71,7 +68,7 @@ pub fn run(binary: &Binary) -> ExitCode {
         Command::Usage(command) => commands::usage::run(command, output),
         Command::Rotator(command) => commands::rotator::run(command, output),
         Command::Iam(command) => commands::iam::run(*command, output),
-        Command::Policy(command) => commands::policies::run(command, output),
+        Command::Policy(command) => commands::policy::run(command, output),
         Command::Sts(command) => commands::iam::sessions::run(*command, output),
         Command::Login(args) => commands::login::login(*args, output),
         Command::Logout { connection } => commands::login::logout(connection, output),
@@ -83,9 +80,9 @@ pub fn run(binary: &Binary) -> ExitCode {
         Command::Pkcs11Helper => return key_service::pkcs11::helper_main(),
         Command::RotatorHelper => return (binary.rotator_helper)(),
     };
-    typed::end();
+    prompt::end();
     match done {
         Ok(()) => ExitCode::SUCCESS,
-        Err(error) => failure::report(&error, output),
+        Err(error) => error::report(&error, output),
     }
 }

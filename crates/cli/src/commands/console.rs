@@ -7,7 +7,7 @@ use client::console::CreateConsoleLinkRequest;
 use serde_json::json;
 
 use super::{block_on, connect};
-use crate::arguments::Connection;
+use crate::connection::Connection;
 use crate::output::{Output, note};
 
 /// Prints a link that signs the caller in, and opens it; or prints the fingerprint of the console's certificate.

@@ -1,35 +1,21 @@
 //! Commands that talk to a running cluster, with the `client` crate; and completions, which need none.
 
-mod access;
 pub(crate) mod account;
-mod advice;
 pub(crate) mod audit;
 pub(crate) mod backup;
-mod certificates;
 pub(crate) mod cluster;
 pub(crate) mod completions;
 pub(crate) mod console;
-mod history;
 pub(crate) mod iam;
 pub(crate) mod key;
 pub(crate) mod login;
-pub(crate) mod names;
-mod other_identity;
-pub(crate) mod policies;
-mod replay;
-mod replication;
-mod resource_policies;
-mod resume;
-mod rotation;
+pub mod operator;
+pub(crate) mod policy;
+pub(crate) mod restore;
 pub(crate) mod rotator;
 pub(crate) mod seal;
 pub(crate) mod secret;
-mod session;
-mod shredding;
-mod trail;
-mod upgrade;
 pub(crate) mod usage;
-mod watch;
 
 use std::future::Future;
 use std::sync::Once;
@@ -40,10 +26,11 @@ use files::read_text;
 use files::validity::not_at;
 use types::report::Usage;
 
-use self::session::Session;
-use crate::arguments::{Connection, FreshnessArgs};
-use crate::connection::Caller;
-use crate::failure::{self, Credential};
+use self::login::identity_mismatch;
+use self::login::session::{self, Session};
+use self::secret::args::FreshnessArgs;
+use crate::connection::{Caller, Connection};
+use crate::error::{self, Credential};
 use crate::input::{read_certificates, read_key_pair};
 use crate::output::warn;
 
@@ -66,7 +53,7 @@ fn make(connection: &Connection, consistency: Consistency) -> anyhow::Result<Cli
     warn_of_unheeded(connection);
     warn_of_dates(connection);
     let session = Session::of(connection)?;
-    other_identity::warn_of(connection);
+    identity_mismatch::warn_of(connection);
     connect_in(session.as_ref(), connection, |builder| builder.consistency(consistency))
 }
 
@@ -85,7 +72,7 @@ fn connect_in(
     }
     let wrong = |error| Usage(format!("{:#}", anyhow::Error::from(error)));
     let caller = connection.caller()?;
-    failure::set_credential(match (session, caller) {
+    error::set_credential(match (session, caller) {
         (Some(_), _) => Credential::LoginSession,
         (None, Caller::Certificate { .. }) => Credential::Certificate,
         (None, Caller::AccessKey(key)) if key.session_token.is_some() => Credential::SessionToken,

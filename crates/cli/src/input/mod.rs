@@ -7,6 +7,7 @@ mod policy;
 #[cfg(test)]
 mod testing;
 mod token;
+pub(crate) mod value;
 
 pub(crate) use self::jwks::read_jwks;
 pub(crate) use self::pem::{read_certificates, read_key_pair, read_private_key};

@@ -14,7 +14,7 @@ use types::limits;
 
 use super::json::json_fault;
 use crate::output::warn;
-use crate::typed;
+use crate::prompt;
 
 /// The path that stands for standard input.
 const STDIN: &str = "-";
@@ -59,7 +59,7 @@ fn read(path: Option<&Path>, charset: Charset) -> anyhow::Result<String> {
     // No command sends a longer one.
     let most = limits::REQUEST_BODY_BYTES;
     let Some(path) = path.filter(|path| path.as_os_str() != STDIN) else {
-        typed::tell("Reading the policy from the terminal; Ctrl-D on a line of its own ends it")?;
+        prompt::tell("Reading the policy from the terminal; Ctrl-D on a line of its own ends it")?;
         let text = read_text_from(io::stdin().lock(), most).and_then(|text| checked_policy(&text, charset));
         return text.context("cannot read the policy from stdin");
     };

@@ -4,8 +4,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use backups::{Meter, OpenBackup, opens_with};
-use cli::opening::{keyfile, unseal};
-use cli::progress::Progress;
+use cli::keyring::{keyfile, unseal};
+use cli::output::progress::Progress;
 use cli::{RestoreArgs, Typed};
 use consensus::Remains;
 use key_service::pkcs11::Token;

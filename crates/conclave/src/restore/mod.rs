@@ -28,8 +28,8 @@ use std::path::Path;
 
 use anyhow::Context;
 use cli::RestoreArgs;
+use cli::output::progress::Progress;
 use cli::output::{Output, warn};
-use cli::progress::Progress;
 use consensus::Clock;
 use serde_json::json;
 use server::SystemClock;

@@ -6,8 +6,8 @@ use client::audit::{Event, LookupAttribute, SearchEventsRequest};
 use proto::to_wire_time;
 use serde_json::Value;
 
+use super::args::EventArgs;
 use super::{members, moment};
-use crate::arguments::EventArgs;
 
 /// A search, with the conditions that the server cannot check.
 pub(super) struct Filter {

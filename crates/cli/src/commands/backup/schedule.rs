@@ -10,11 +10,11 @@ use client::backups::{
 use serde_json::{Value, json};
 use types::Timestamp;
 
+use super::args::ScheduleCommand;
 use super::told_time;
-use super::words::{size, span};
-use crate::arguments::ScheduleCommand;
 use crate::commands::connect;
 use crate::input;
+use crate::output::format::{size, span};
 use crate::output::{Output, note};
 
 const NOT_THERE: &str = "the cluster makes no backups by itself: `conclave backup schedule set` has it do so";

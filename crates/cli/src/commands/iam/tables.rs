@@ -6,8 +6,7 @@ use std::io::{self, Write};
 
 use serde_json::{Map, Value};
 
-use crate::output::Table;
-use crate::stdio;
+use crate::output::{Table, stdio};
 
 pub(super) fn write(out: &mut dyn Write, answer: &Value) -> io::Result<()> {
     let Value::Object(members) = answer else { return stdio::write_document(out, &format!("{answer:#}")) };

@@ -13,8 +13,8 @@ use proto::cluster::v1::seal_client::SealClient;
 use tonic::transport::Channel;
 use tonic::{Code, Response, Status};
 
-use crate::arguments::{Connection, Whole};
 use crate::commands::{warn_of_dates, warn_of_unheeded};
+use crate::connection::{Connection, Whole};
 use crate::input::{read_certificates, read_key_pair};
 
 /// Time for one answer: a passphrase takes seconds of a slow machine, and a change may wait for a new leader.

@@ -1,0 +1,164 @@
+//! `conclave account`.
+
+pub(crate) mod args;
+
+use std::time::SystemTime;
+
+use client::accounts::{
+    Account, Accounts, CloseAccountRequest, CreateAccountRequest, ListAccountsRequest, ReopenAccountRequest,
+};
+use client::identity::Timestamp;
+use serde_json::{Value, json};
+
+use self::args::AccountCommand;
+use super::{block_on, connect};
+use crate::output::{Output, Table};
+use crate::prompt;
+
+/// The status of an account that can be used.
+const OPEN: &str = "OPEN";
+/// The status of an account of which only the id is left.
+const PURGED: &str = "PURGED";
+
+/// Runs a command on accounts.
+pub(crate) fn run(command: AccountCommand, output: Output) -> anyhow::Result<()> {
+    block_on(Box::pin(async move {
+        match command {
+            AccountCommand::Create { name, account_id, yes, connection } => {
+                let accounts = connect(&connection)?.accounts();
+                if !yes && prompt::is_a_person() {
+                    may_be_a_second_one(&name, &accounts).await?;
+                }
+                let made = accounts.create_account(CreateAccountRequest { name, account_id }).await?;
+                let json = json!({
+                    "account_id": made.account_id,
+                    "access_key_id": made.access_key_id,
+                    "secret_access_key": made.secret_access_key,
+                });
+                output.print(&json, |out| {
+                    writeln!(out, "account {}", made.account_id)?;
+                    writeln!(out, "root access key, shown this once:")?;
+                    writeln!(out, "  AWS_ACCESS_KEY_ID={}", made.access_key_id)?;
+                    writeln!(out, "  AWS_SECRET_ACCESS_KEY={}", made.secret_access_key)
+                })
+            }
+            AccountCommand::List { connection } => {
+                let listed = list(&connect(&connection)?.accounts()).await?;
+                let json: Vec<Value> = listed.iter().map(account_json).collect();
+                let table =
+                    || Table::new(["ACCOUNT", "NAME", "STATUS", "MADE", "DESTROYED"]).with(listed.iter().map(row));
+                output.print_table(&json!({ "accounts": json }), table, |out| {
+                    listed.iter().try_for_each(|account| line(out, account))
+                })
+            }
+            AccountCommand::Close { account, window_in_days, connection } => {
+                let accounts = connect(&connection)?.accounts();
+                let account_id = id_of(account, &accounts).await?;
+                show(accounts.close_account(CloseAccountRequest { account_id, window_in_days }).await?.account, output)
+            }
+            AccountCommand::Reopen { account, connection } => {
+                let accounts = connect(&connection)?.accounts();
+                let account_id = id_of(account, &accounts).await?;
+                show(accounts.reopen_account(ReopenAccountRequest { account_id }).await?.account, output)
+            }
+        }
+    }))
+}
+
+/// Asks a person who makes an account of a name that there is: the first command may have succeeded after all.
+async fn may_be_a_second_one(name: &str, accounts: &Accounts) -> anyhow::Result<()> {
+    let listed = list(accounts).await?;
+    match listed.iter().find(|account| account.name == name && account.status == OPEN) {
+        Some(there) => prompt::confirm(&format!("Account {} is called {name} already.", there.account_id), "create"),
+        None => Ok(()),
+    }
+}
+
+/// The id of an account. It was named by its id or, if no other account has it, by its name.
+async fn id_of(account: String, accounts: &Accounts) -> anyhow::Result<String> {
+    if !account.is_empty() && account.bytes().all(|byte| byte.is_ascii_digit()) {
+        return Ok(account);
+    }
+    only_one_called(&account, &list(accounts).await?).map_err(anyhow::Error::msg)
+}
+
+fn only_one_called(name: &str, listed: &[Account]) -> Result<String, String> {
+    let called: Vec<&str> = listed
+        .iter()
+        .filter(|account| account.name == name && account.status != PURGED)
+        .map(|account| account.account_id.as_str())
+        .collect();
+    match called[..] {
+        [id] => Ok(id.to_owned()),
+        [] => Err(format!("no account is called {name}: `conclave account list` shows them")),
+        _ => Err(format!("several accounts are called {name}: say which one by its id, {}", called.join(" or "))),
+    }
+}
+
+async fn list(accounts: &Accounts) -> anyhow::Result<Vec<Account>> {
+    let (mut listed, mut marker) = (Vec::new(), None);
+    loop {
+        let page = accounts.list_accounts(ListAccountsRequest { max_items: None, marker }).await?;
+        listed.extend(page.accounts);
+        marker = page.marker;
+        if marker.is_none() {
+            return Ok(listed);
+        }
+    }
+}
+
+fn show(account: Option<Account>, output: Output) -> anyhow::Result<()> {
+    let account = account.unwrap_or_default();
+    output.print(&account_json(&account), |out| line(out, &account))
+}
+
+fn account_json(account: &Account) -> Value {
+    json!({
+        "account_id": account.account_id,
+        "name": account.name,
+        "status": account.status,
+        "create_date": account.create_date.and_then(date),
+        "window_end_date": account.window_end_date.and_then(date),
+    })
+}
+
+fn line(out: &mut dyn std::io::Write, account: &Account) -> std::io::Result<()> {
+    let Account { account_id, name, status, window_end_date, .. } = account;
+    let until = window_end_date.and_then(date).map(|date| format!(", to be destroyed at {date}")).unwrap_or_default();
+    writeln!(out, "{account_id}  {name:<50} {}{until}", status.to_ascii_lowercase())
+}
+
+fn row(account: &Account) -> [String; 5] {
+    let day = |at: Option<Timestamp>| at.and_then(date).map(|date| date.chars().take_while(|c| *c != 'T').collect());
+    [
+        account.account_id.clone(),
+        account.name.clone(),
+        account.status.to_ascii_lowercase(),
+        day(account.create_date).unwrap_or_default(),
+        day(account.window_end_date).unwrap_or_default(),
+    ]
+}
+
+fn date(at: Timestamp) -> Option<String> {
+    SystemTime::try_from(at).ok().map(|moment| super::secret::date(moment).to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_stands_for_the_only_account_that_has_it() {
+        let account = |account_id: &str, name: &str, status: &str| Account {
+            account_id: account_id.to_owned(),
+            name: name.to_owned(),
+            status: status.to_owned(),
+            ..Account::default()
+        };
+        let mut listed = vec![account("1", "payments", PURGED), account("2", "payments", "CLOSED")];
+        assert_eq!(only_one_called("payments", &listed).as_deref(), Ok("2"));
+        assert!(only_one_called("shop", &listed).unwrap_err().contains("no account is called shop"));
+        listed.push(account("3", "payments", OPEN));
+        assert!(only_one_called("payments", &listed).unwrap_err().contains("2 or 3"));
+    }
+}

@@ -1,0 +1,102 @@
+//! `conclave audit`.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+
+use super::verify_args::TrailCommand;
+use crate::connection::Connection;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum AuditCommand {
+    /// Finds events, the newest first: who has asked for what, and what came of it.
+    Lookup {
+        #[command(flatten)]
+        events: EventArgs,
+        /// Greatest number of events.
+        #[arg(long, value_name = "N", default_value_t = 100)]
+        max_items: usize,
+        #[command(flatten)]
+        connection: Connection,
+    },
+    /// Prints events as they happen, until it is stopped.
+    Tail {
+        #[command(flatten)]
+        events: EventArgs,
+        #[command(flatten)]
+        connection: Connection,
+    },
+    #[command(flatten)]
+    Proof(TrailCommand),
+}
+
+/// The events that are asked for: those that fit all options.
+#[derive(Clone, Debug, Default, Args)]
+pub(crate) struct EventArgs {
+    /// The operation, such as `GetSecretValue` or `secretsmanager:GetSecretValue`.
+    #[arg(long, value_name = "NAME")]
+    pub(crate) event: Option<String>,
+    /// The caller: a user or session name, `root`, an ARN, or a name from the WHO column.
+    #[arg(long, value_name = "NAME")]
+    pub(crate) user: Option<String>,
+    /// The object, such as a secret: its name or ARN.
+    #[arg(long, value_name = "NAME")]
+    pub(crate) resource: Option<String>,
+    /// The access key of the caller.
+    #[arg(long, value_name = "ID")]
+    pub(crate) access_key: Option<String>,
+    /// The service, such as `kms`.
+    #[arg(long, value_name = "NAME")]
+    pub(crate) service: Option<String>,
+    /// The error code as a client or a record shows it, such as `AccessDeniedException`; `*` for any.
+    #[arg(long, value_name = "CODE")]
+    pub(crate) error: Option<String>,
+    /// Greatest age of the events: 30m, 12h or 7d [default: 90d, and for `tail` only new ones].
+    #[arg(long, value_name = "AGE", value_parser = age)]
+    pub(crate) since: Option<Duration>,
+    /// Events of all accounts, for operators of the cluster.
+    #[arg(long)]
+    pub(crate) all_accounts: bool,
+}
+
+/// The calls that a policy is tried on.
+#[derive(Debug, Args)]
+pub(crate) struct ReplayArgs {
+    /// File of the policy, `-` for stdin.
+    #[arg(long = "policy", value_name = "FILE")]
+    pub(crate) document: PathBuf,
+    /// Only calls of this user, or of this session of a role.
+    #[arg(long, value_name = "NAME")]
+    pub(crate) user: Option<String>,
+    /// Greatest age of the calls: 12h or 30d.
+    #[arg(long, value_name = "AGE", value_parser = age, default_value = "30d")]
+    pub(crate) since: Duration,
+}
+
+/// Reads a length of time with its unit.
+pub(crate) fn age(text: &str) -> Result<Duration, String> {
+    let wrong = || "a whole number with its unit, such as 30m, 12h or 7d".to_owned();
+    let unit = text.chars().last().ok_or_else(wrong)?;
+    let seconds = match unit {
+        's' => 1,
+        'm' => 60,
+        'h' => 3_600,
+        'd' => 86_400,
+        _ => return Err(wrong()),
+    };
+    let count: u32 = text[..text.len() - 1].parse().map_err(|_| wrong())?;
+    Ok(Duration::from_secs(u64::from(count) * seconds))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_age_has_a_unit() {
+        let seconds = |text| age(text).map(|age| age.as_secs()).ok();
+        assert_eq!(["45s", "30m", "12h", "7d"].map(seconds), [Some(45), Some(1_800), Some(43_200), Some(604_800)]);
+        assert_eq!(["", "7", "d", "-1d", "1.5h", "1ä"].map(seconds), [None; 6]);
+    }
+}

@@ -1,0 +1,208 @@
+//! `conclave audit`, and questions about the use of secrets that the audit trail answers.
+
+pub(crate) mod args;
+mod filter;
+mod verify;
+mod verify_args;
+
+use std::collections::BTreeSet;
+use std::io::{self, Write};
+use std::time::{Duration, SystemTime};
+
+use client::Client;
+use client::audit::{Event, SearchEventsRequest};
+use proto::{from_wire_time, to_wire_time};
+use serde_json::{Value, json};
+use types::Timestamp;
+
+use self::args::{AuditCommand, EventArgs};
+use self::filter::Filter;
+use super::{block_on, connect};
+use crate::OpenBarrier;
+use crate::output::{Output, Table, stdio, warn};
+
+/// Events of a page.
+const PAGE: i32 = 1_000;
+/// Event of a look for events.
+const LOOK: &str = "SearchEvents";
+/// Pause between two looks for new events.
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// Time by which the clocks of the nodes, and the events of a request under way, may be late.
+const LATE: Duration = Duration::from_secs(5);
+
+/// Age beyond which the server finds no events.
+const SEARCHABLE: Duration = Duration::from_hours(90 * 24);
+
+/// Runs a command on the audit trail.
+pub(crate) fn run(command: AuditCommand, output: Output, open: OpenBarrier) -> anyhow::Result<()> {
+    block_on(async move {
+        match command {
+            AuditCommand::Lookup { events, max_items, connection } => {
+                let (found, truncated) = Box::pin(lookup(&connect(&connection)?, &events, max_items)).await?;
+                if found.is_empty() && !truncated && output != Output::Json {
+                    warn("no event matches. Names are case-sensitive, and only --all-accounts shows other accounts");
+                }
+                if truncated {
+                    warn(&format!("stopped after the newest {max_items} events. Raise --max-items to see older ones"));
+                }
+                warn_if_too_old(events.since);
+                let all_accounts = events.all_accounts;
+                let records: Vec<Value> = found.iter().map(members).collect();
+                output.print_table(
+                    &json!({ "events": records, "truncated": truncated }),
+                    || {
+                        let headings = ["TIME", "WHO", "EVENT", "OBJECT", "ERROR"];
+                        Table::new(headings).with(found.iter().map(|event| cells(event, all_accounts)))
+                    },
+                    |out| found.iter().try_for_each(|event| write_line(out, event, all_accounts)),
+                )
+            }
+            AuditCommand::Tail { events, connection } => Box::pin(tail(&connect(&connection)?, events, output)).await,
+            AuditCommand::Proof(command) => Box::pin(verify::run(command, output, open)).await,
+        }
+    })
+}
+
+/// Returns the newest matching events, and whether there may be more.
+async fn lookup(client: &Client, asked: &EventArgs, most: usize) -> anyhow::Result<(Vec<Event>, bool)> {
+    let (mut found, now) = (Vec::new(), SystemTime::now());
+    let mut truncated = each_of(client, &Filter::new(asked, now), most, |event| found.push(event)).await?;
+    // Requests and denials may name a secret by its ARN without the random suffix.
+    let partial = asked.resource.as_deref().and_then(|arn| Some((arn, arn.split_once(":secret:")?.1)));
+    if let Some((arn, name)) = partial.filter(|_| found.is_empty()) {
+        let by_name = Filter::new(&EventArgs { resource: Some(name.to_owned()), ..asked.clone() }, now);
+        truncated = each_of(client, &by_name, most, |event| found.push(event)).await?;
+        found.retain(|event| event.cloud_trail_event.contains(arn));
+    }
+    Ok((found, truncated))
+}
+
+/// Visits all matching events, newest first. Holds no more than a page of them.
+pub(super) async fn each(client: &Client, asked: &EventArgs, take: impl FnMut(Event)) -> anyhow::Result<()> {
+    each_of(client, &Filter::new(asked, SystemTime::now()), usize::MAX, take).await.map(drop)
+}
+
+/// Warns if the trail cannot cover the whole period of a report. Returns true if it can.
+pub(super) async fn covers(client: &Client, since: Duration) -> anyhow::Result<bool> {
+    let mut is_complete = !warn_if_too_old(Some(since));
+    for (event, cause) in [
+        ("AuditEviction", "the audit trail was full and has evicted records of this account"),
+        ("AuditGap", "a restore has left a gap in the audit trail"),
+    ] {
+        let asked = EventArgs { event: Some(event.to_owned()), since: Some(since), ..EventArgs::default() };
+        let mut has_happened = false;
+        each_of(client, &Filter::new(&asked, SystemTime::now()), 1, |_| has_happened = true).await?;
+        if has_happened {
+            warn(&format!("{cause}, so this result may be incomplete"));
+            is_complete = false;
+        }
+    }
+    Ok(is_complete)
+}
+
+/// Returns true if it has warned.
+fn warn_if_too_old(since: Option<Duration>) -> bool {
+    let is_too_old = since.is_some_and(|since| since > SEARCHABLE);
+    if is_too_old {
+        warn("only the last 90 days can be searched, so older events are missing from this result");
+    }
+    is_too_old
+}
+
+/// Visits up to `most` events. Returns true if it stopped before the end of the search.
+async fn each_of(client: &Client, filter: &Filter, most: usize, mut take: impl FnMut(Event)) -> anyhow::Result<bool> {
+    let (mut request, mut left) = (filter.request.clone(), most);
+    while left > 0 {
+        let wanted = if filter.is_exact() { i32::try_from(left).unwrap_or(PAGE) } else { PAGE };
+        request.max_results = Some(wanted.min(PAGE));
+        let page = client.audit().search_events(request.clone()).await?;
+        for event in page.events.into_iter().filter(|event| filter.matches(event)) {
+            let Some(fewer) = left.checked_sub(1) else { return Ok(true) };
+            left = fewer;
+            take(event);
+        }
+        request.next_token = page.next_token;
+        if request.next_token.is_none() {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+fn moment(at: SystemTime) -> Timestamp {
+    let since = at.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    Timestamp::from_millis(u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
+}
+
+/// Prints events in the order in which they happen. Events of different nodes may come a little late, so the last
+/// seconds are looked at again.
+///
+/// Times are those of the events. The clock of this machine may be ahead, and no event would be new by it.
+async fn tail(client: &Client, asked: EventArgs, output: Output) -> anyhow::Result<()> {
+    let mut filter = Filter::new(&asked, SystemTime::now());
+    warn_if_too_old(asked.since);
+    let mut printed = BTreeSet::new();
+    let since = asked.since.unwrap_or_default();
+    let mut from = newest(client, asked.all_accounts).await?.map(|newest| before(newest, since));
+    // Without an age, the events of the first look are old.
+    let mut is_new = asked.since.is_some();
+    loop {
+        let newest = newest(client, asked.all_accounts).await?;
+        filter.request.start_time = from.map(to_wire_time);
+        let (mut found, mut seen) = (Vec::new(), BTreeSet::new());
+        each_of(client, &filter, usize::MAX, |event| found.push(event)).await?;
+        let mut out = stdio::stdout();
+        for event in found.iter().rev() {
+            seen.insert(event.event_id.clone());
+            // The looks of this command are events too.
+            let is_look = asked.event.is_none() && event.event_name == LOOK;
+            if !is_new || printed.contains(&event.event_id) || is_look {
+                continue;
+            }
+            match output {
+                Output::Json => writeln!(out, "{}", event.cloud_trail_event)?,
+                Output::Text | Output::Table | Output::Csv => write_line(&mut out, event, asked.all_accounts)?,
+            }
+        }
+        out.flush()?;
+        drop(out);
+        (printed, is_new) = (seen, true);
+        from = from.max(newest.map(|newest| before(newest, LATE)));
+        tokio::time::sleep(LOOK_EVERY).await;
+    }
+}
+
+/// Time of the newest event, by the clock of the node that has it. A look is an event itself, so that the next one finds
+/// a new event.
+async fn newest(client: &Client, all_accounts: bool) -> anyhow::Result<Option<Timestamp>> {
+    let request = SearchEventsRequest { max_results: Some(1), all_accounts, ..SearchEventsRequest::default() };
+    let page = client.audit().search_events(request).await?;
+    Ok(page.events.first().and_then(|event| from_wire_time(event.event_time.as_ref()?)))
+}
+
+/// The moment that is so long before another one.
+fn before(moment: Timestamp, age: Duration) -> Timestamp {
+    Timestamp::from_millis(moment.as_millis().saturating_sub(u64::try_from(age.as_millis()).unwrap_or(u64::MAX)))
+}
+
+/// The members of an event's record.
+pub(super) fn members(event: &Event) -> Value {
+    serde_json::from_str(&event.cloud_trail_event).unwrap_or_default()
+}
+
+/// Time, caller, event, object and error. Names are unique only within an account.
+fn cells(event: &Event, with_account: bool) -> [String; 5] {
+    let members = members(event);
+    let time = members["eventTime"].as_str().unwrap_or_default().to_owned();
+    let object = event.resources.first().map_or("-", |object| object.resource_name.as_str());
+    let object = members["requestParameters"]["secretId"].as_str().unwrap_or(object);
+    let error = members["errorCode"].as_str().unwrap_or("-").to_owned();
+    let account = members["userIdentity"]["accountId"].as_str().filter(|_| with_account);
+    let name = audit::caller_name(&members);
+    let caller = account.map_or_else(|| name.clone(), |account| format!("{account}:{name}"));
+    [time, caller, event.event_name.clone(), object.to_owned(), error]
+}
+
+fn write_line(out: &mut dyn Write, event: &Event, with_account: bool) -> io::Result<()> {
+    stdio::write_fields(out, &cells(event, with_account))
+}

@@ -1,0 +1,247 @@
+//! `conclave audit verify` and `conclave audit anchors`.
+
+use std::fs::{File, OpenOptions};
+use std::io::{BufWriter, Write};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::Path;
+use std::sync::Arc;
+
+use anyhow::Context;
+use audit::{Anchor, Head, KNOWN_GAP};
+use client::{NodeTrail, TrailChain, TrailFault};
+use files::read_text;
+use key_service::Barrier;
+use serde_json::{Value, json};
+use types::{ClusterId, NodeId, Timestamp};
+
+use super::verify_args::{TrailCommand, VerifyArgs};
+use crate::OpenBarrier;
+use crate::commands::connect;
+use crate::error::Different;
+use crate::output::{Output, warn};
+
+/// First word of a line with an anchor, and the number of its words.
+const ANCHOR: &str = "conclave-anchor-1";
+const ANCHOR_WORDS: usize = 9;
+
+/// Runs a command that proves the audit trail.
+pub(crate) async fn run(command: TrailCommand, output: Output, open: OpenBarrier) -> anyhow::Result<()> {
+    match command {
+        TrailCommand::Verify(args) => {
+            let nodes = match &args.offline {
+                Some(copy) => vec![offline(copy, &args, open)?],
+                None => connect(&args.connection)?.verify_trail().await?,
+            };
+            let json: Vec<Value> = nodes.iter().map(node_json).collect();
+            output.print(&json!({ "nodes": json }), |out| nodes.iter().try_for_each(|node| lines(out, node)))?;
+            verdict(&nodes, args.anchors.is_some(), args.allow_known_gaps)
+        }
+        TrailCommand::Anchors { connection } => {
+            let lines = connect(&connection)?.trail_anchors().await?;
+            if lines.is_empty() {
+                warn("the cluster has no anchors yet. Nodes add them every second");
+            }
+            output.print(&json!({ "anchors": lines }), |out| lines.iter().try_for_each(|line| writeln!(out, "{line}")))
+        }
+    }
+}
+
+/// Verifies a copy of a node's trail, whose barrier terms `open` gets out of the node's keyring.
+fn offline(copy: &Path, args: &VerifyArgs, open: OpenBarrier) -> anyhow::Result<NodeTrail> {
+    let (barrier, days) = open(args.config.as_deref().context("--config is missing")?)?;
+    let anchors = match &args.anchors {
+        Some(path) => anchors(&read_text(path)?, &barrier).with_context(|| path.display().to_string())?,
+        None => {
+            warn("without --anchors, a chain that was rewritten or cut off cannot be detected");
+            Vec::new()
+        }
+    };
+    let mut extract: Box<dyn Write> = match &args.extract {
+        Some(path) => Box::new(BufWriter::new(new_file(path)?)),
+        None => Box::new(std::io::sink()),
+    };
+    let verified = audit::NodeTrail::verify_copy(copy, Arc::new(barrier), &anchors, days, &mut extract);
+    let (node, chains) = verified.with_context(|| format!("cannot verify {}", copy.display()))?;
+    extract.flush()?;
+    Ok(NodeTrail { id: node.0, result: Ok(chains.into_iter().map(chain).collect()) })
+}
+
+/// A file of the user's own. One that is there is not replaced.
+fn new_file(path: &Path) -> anyhow::Result<File> {
+    let opened = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path);
+    opened.with_context(|| format!("cannot make {}", path.display()))
+}
+
+/// Parses the output of `conclave audit anchors`, as text or JSON. Every line must have a valid signature.
+fn anchors(text: &str, barrier: &Barrier) -> anyhow::Result<Vec<Anchor>> {
+    let lines: Vec<String> = if text.trim_start().starts_with('{') {
+        let mut document: Value = serde_json::from_str(text).context("it is not valid JSON")?;
+        serde_json::from_value(document["anchors"].take()).context("it has no list `anchors`")?
+    } else {
+        // Files that were appended to each other have a byte-order mark in the middle.
+        text.replace("\r\n", "\n").split(['\n', '\r']).map(|line| line.replace('\u{feff}', "")).collect()
+    };
+    let numbered = (1..).zip(&lines).filter(|(_, line)| !line.trim().is_empty());
+    let parse = |(number, line): (usize, &String)| anchor(line, barrier).with_context(|| format!("line {number}"));
+    let anchors = numbered.map(parse).collect::<anyhow::Result<Vec<_>>>()?;
+    anyhow::ensure!(!anchors.is_empty(), "it contains no anchors. Save the output of `conclave audit anchors`");
+    Ok(anchors)
+}
+
+fn anchor(line: &str, barrier: &Barrier) -> anyhow::Result<Anchor> {
+    let malformed = || anyhow::anyhow!("not an anchor, which has {ANCHOR_WORDS} words and starts with {ANCHOR}");
+    let words: Vec<&str> = line.split_whitespace().collect();
+    let [ANCHOR, cluster, node, sequence, hash, at, term, _, signature] = words[..] else { return Err(malformed()) };
+    let parse = || {
+        let head = Head { sequence: sequence.parse().ok()?, hash: hex::decode(hash).ok()?.try_into().ok()? };
+        let anchor = Anchor { node: NodeId(node.parse().ok()?), head, time: Timestamp::from_millis(at.parse().ok()?) };
+        Some((anchor, cluster.parse::<ClusterId>().ok()?, term.parse::<u32>().ok()?, hex::decode(signature).ok()?))
+    };
+    let (anchor, cluster, term, signature) = parse().ok_or_else(malformed)?;
+    anyhow::ensure!(cluster == barrier.cluster(), "the anchor belongs to another cluster, {cluster}");
+    let key = barrier.public_key(term);
+    let key = key.with_context(|| format!("it is signed with barrier term {term}, which the keyring does not have"))?;
+    let signed = words[..ANCHOR_WORDS - 3].join(" ");
+    anyhow::ensure!(key.has_signed(signed.as_bytes(), &signature), "the signature of the anchor is invalid");
+    Ok(anchor)
+}
+
+fn chain(types::TrailChain { node, first, last, anchors, fault }: types::TrailChain) -> TrailChain {
+    let fault = fault.map(|types::TrailFault { sequence, after, what }| TrailFault {
+        sequence,
+        after_ms: after.as_millis(),
+        what,
+    });
+    TrailChain { node: node.0, first, last, anchors, fault }
+}
+
+fn is_known_gap(fault: &TrailFault) -> bool {
+    fault.what.starts_with(KNOWN_GAP)
+}
+
+/// Turns the findings into the exit status.
+fn verdict(nodes: &[NodeTrail], has_anchors_file: bool, allow_known_gaps: bool) -> anyhow::Result<()> {
+    let has_failed = |node: &&NodeTrail| match &node.result {
+        Ok(chains) => {
+            let mut faults = chains.iter().filter_map(|chain| chain.fault.as_ref());
+            !has_own_records(node.id, chains) || faults.any(|fault| !is_known_gap(fault))
+        }
+        Err(_) => true,
+    };
+    let failed = nodes.iter().filter(has_failed).count();
+    anyhow::ensure!(!nodes.is_empty(), "no node has verified its audit trail");
+    anyhow::ensure!(failed == 0, "the audit trail of {failed} of {} nodes could not be verified", nodes.len());
+    let chains = || nodes.iter().filter_map(|node| node.result.as_ref().ok()).flatten();
+    let has_matched = chains().any(|chain| chain.anchors > 0);
+    anyhow::ensure!(has_matched || !has_anchors_file, "none of the anchors refers to a record in this copy");
+    if allow_known_gaps || chains().all(|chain| chain.fault.is_none()) {
+        return Ok(());
+    }
+    warn("the audit trail is intact except for known gaps, which a restore has recorded. See --allow-known-gaps");
+    Err(Different.into())
+}
+
+/// A node writes a record at every start, so a trail without one is incomplete.
+fn has_own_records(id: u64, chains: &[TrailChain]) -> bool {
+    chains.iter().any(|chain| chain.node == id && chain.last > 0)
+}
+
+fn lines(out: &mut dyn Write, node: &NodeTrail) -> std::io::Result<()> {
+    let id = node.id;
+    let chains = match &node.result {
+        Ok(chains) => chains,
+        Err(error) => return writeln!(out, "node {id}: {error}"),
+    };
+    for TrailChain { node, first, last, anchors, fault } in chains {
+        if *last > 0 && fault.as_ref().is_none_or(is_known_gap) {
+            writeln!(out, "node {id}: records {first} to {last} of node {node} are good, with {anchors} anchors")?;
+        }
+        match fault {
+            None => {}
+            Some(TrailFault { sequence: 0 | 1, what, .. }) => {
+                writeln!(out, "node {id}: records of node {node}: {what}")?
+            }
+            Some(TrailFault { sequence, after_ms: 0, what }) => {
+                writeln!(out, "node {id}: record {sequence} of node {node}: {what}")?;
+            }
+            Some(TrailFault { sequence, after_ms, what }) => {
+                writeln!(out, "node {id}: record {sequence} of node {node}, after {}: {what}", date(*after_ms))?;
+            }
+        }
+    }
+    if !has_own_records(id, chains) {
+        writeln!(out, "node {id}: it has no records of its own")?;
+    }
+    Ok(())
+}
+
+fn date(ms: u64) -> String {
+    let date = i64::try_from(ms).ok().and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok());
+    date.map(|date| date.to_string()).unwrap_or_default()
+}
+
+fn node_json(node: &NodeTrail) -> Value {
+    match &node.result {
+        Ok(chains) => json!({ "id": node.id, "chains": chains.iter().map(chain_json).collect::<Vec<_>>() }),
+        Err(error) => json!({ "id": node.id, "error": error }),
+    }
+}
+
+fn chain_json(TrailChain { node, first, last, anchors, fault }: &TrailChain) -> Value {
+    let fault = fault.as_ref().map(|fault @ TrailFault { sequence, after_ms, what }| {
+        json!({ "sequence": sequence, "after": date(*after_ms), "what": what, "known_gap": is_known_gap(fault) })
+    });
+    json!({ "node": node, "first": first, "last": last, "anchors": anchors, "fault": fault })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_lines_that_the_cluster_has_signed_are_anchors() {
+        let barrier = Barrier::ephemeral(ClusterId([7; 16]));
+        let hash = "ab".repeat(32);
+        let signed = |text: &str| {
+            let signature = hex::encode(barrier.sign(1, text.as_bytes()).unwrap());
+            format!("{text} 1 {} {signature}", barrier.public_key(1).unwrap())
+        };
+        let good = signed(&format!("{ANCHOR} {} 2 300 {hash} 1700000000000", barrier.cluster()));
+        let expected = Anchor {
+            node: NodeId(2),
+            head: Head { sequence: 300, hash: [0xab; 32] },
+            time: Timestamp::from_millis(1_700_000_000_000),
+        };
+        for saved in [
+            format!("{good}\n\n{good}\n"),
+            format!("{good}\r\n\u{feff}{good}\r\n"),
+            format!("{good}\r{good}"),
+            json!({ "anchors": [good, good] }).to_string(),
+        ] {
+            assert_eq!(anchors(&saved, &barrier).unwrap(), [expected, expected]);
+        }
+        for empty in ["", " \r\n\n", r#"{"anchors": []}"#] {
+            assert!(anchors(empty, &barrier).unwrap_err().to_string().contains("no anchors"), "{empty}");
+        }
+        let other = signed(&format!("{ANCHOR} {} 2 300 {hash} 1700000000000", ClusterId([8; 16])));
+        for wrong in [good.replace(" 300 ", " 301 ").as_str(), &good[..good.len() - 2], &other, "conclave-anchor-1"] {
+            assert!(anchors(wrong, &barrier).unwrap_err().to_string().contains("line 1"), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn missing_input_fails_and_a_known_gap_has_its_own_status() {
+        let chain = |node, anchors, what: Option<&str>| {
+            let fault = what.map(|what| TrailFault { sequence: 10, after_ms: 1, what: what.to_owned() });
+            TrailChain { node, first: 1, last: 9, anchors, fault }
+        };
+        let judge = |chains, allow| verdict(&[NodeTrail { id: 101, result: Ok(chains) }], true, allow);
+        let (own, gap) = (chain(101, 1, None), chain(1, 1, Some(&format!("{KNOWN_GAP}lost"))));
+        assert!(judge(vec![own.clone(), gap.clone()], false).unwrap_err().is::<Different>());
+        assert!(judge(vec![own.clone(), gap.clone()], true).is_ok());
+        let tampered = vec![own, gap, chain(2, 0, Some("records are missing"))];
+        for chains in [Vec::new(), vec![chain(1, 1, None)], vec![chain(101, 0, None)], tampered] {
+            assert!(!judge(chains, true).unwrap_err().is::<Different>());
+        }
+    }
+}

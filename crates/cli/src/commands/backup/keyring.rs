@@ -1,0 +1,97 @@
+//! Keyrings that are opened where the command runs, with what its caller has.
+
+use std::path::{Path, PathBuf};
+
+use backups::{does_not_open, opens_with};
+use clap::Args;
+use key_service::{
+    Barrier, Candidates, Keyfile, Keyring, Passphrase, PassphraseCost, ProviderKind, RootKeyProvider, Shamir, Share,
+    UnsealError, Unsealed,
+};
+use storage::backup::BackupHeader;
+use types::report::with_causes;
+
+use crate::commands::seal::args::AttendedArgs;
+use crate::prompt::{self, Shares};
+
+/// Providers that may open a backup.
+#[derive(Clone, Debug, Args)]
+pub(crate) struct OpeningArgs {
+    /// The keyfile that has opened the cluster on the day of the backup.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) keyfile: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) attended: AttendedArgs,
+}
+
+impl OpeningArgs {
+    /// Returns whether there is any provider.
+    pub(crate) const fn is_given(&self) -> bool {
+        self.keyfile.is_some() || self.attended.with_passphrase > 0 || self.attended.with_shares
+    }
+
+    /// Opens the barrier terms of a backup.
+    ///
+    /// # Errors
+    /// The reason, with the providers that would open it.
+    pub(crate) fn open(&self, backup: &BackupHeader) -> anyhow::Result<Barrier> {
+        let providers = self.providers(&backup.keyring)?;
+        let refs: Vec<&dyn RootKeyProvider> = providers.iter().map(|provider| &**provider).collect();
+        Ok(unseal(backup, &refs)?.barrier)
+    }
+
+    fn providers(&self, keyring: &Keyring) -> anyhow::Result<Vec<Box<dyn RootKeyProvider>>> {
+        let mut providers: Vec<Box<dyn RootKeyProvider>> = Vec::new();
+        if let Some(path) = &self.keyfile {
+            providers.push(Box::new(keyfile(path)?));
+        }
+        if self.attended.with_passphrase > 0 {
+            let typed = (0..self.attended.with_passphrase).map(|_| prompt::passphrase());
+            let candidates = Candidates::from(typed.collect::<anyhow::Result<Vec<_>>>()?);
+            for name in keyring.providers().filter(|name| name.kind == ProviderKind::Passphrase) {
+                let made = Passphrase::any_of(name.id.clone(), candidates.clone(), PassphraseCost::default())?;
+                providers.push(Box::new(made));
+            }
+        }
+        if self.attended.with_shares {
+            providers.push(Box::new(shares(keyring)?));
+        }
+        Ok(providers)
+    }
+}
+
+/// Opens the keyring of a backup with the first provider that can.
+///
+/// # Errors
+/// The reason, with the providers that would open it.
+pub fn unseal(backup: &BackupHeader, providers: &[&dyn RootKeyProvider]) -> anyhow::Result<Unsealed> {
+    backup.keyring.unseal(providers).map_err(|error| match &error {
+        UnsealError::NoProvider { configured, .. } if !configured.is_empty() => {
+            anyhow::Error::msg(does_not_open(&configured[0], backup))
+        }
+        _ => anyhow::anyhow!("{}. The backup opens with {}", with_causes(&error), opens_with(&backup.keyring)),
+    })
+}
+
+/// Reads a keyfile that nobody else can read.
+///
+/// # Errors
+/// A file that is none, or is open to others.
+pub fn keyfile(path: &Path) -> anyhow::Result<Keyfile> {
+    files::must_be_private(path)?;
+    Ok(Keyfile::open(path)?)
+}
+
+fn shares(keyring: &Keyring) -> anyhow::Result<Shamir> {
+    let sets = keyring.providers().filter(|name| name.kind == ProviderKind::Shamir);
+    let mut wanted = Shares::of(sets.map(|name| name.id.as_str()));
+    let mut shares = Vec::new();
+    while !wanted.are_enough_for(1)
+        && let Some(share) = wanted.next()?
+    {
+        let number = shares.len() + 1;
+        shares.push(Share::parse(&share).map_err(|error| anyhow::anyhow!("share {number}: it {error}"))?);
+    }
+    anyhow::ensure!(!shares.is_empty(), "no share is given. The backup opens with {}", opens_with(keyring));
+    Ok(Shamir::from_shares(shares, None)?)
+}

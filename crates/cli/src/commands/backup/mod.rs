@@ -1,0 +1,300 @@
+//! `conclave backup`.
+
+pub(crate) mod args;
+pub mod keyring;
+mod schedule;
+pub mod store;
+
+use std::fs::File;
+use std::io::{BufReader, Write};
+use std::ops::ControlFlow;
+use std::path::Path;
+use std::sync::Arc;
+use std::task::Poll;
+use std::time::{Duration, Instant};
+
+use anyhow::Context;
+use backups::{BackupName, Found, OpenBackup, Pieces, Place, Problem, Stored, date, opens_with, replace};
+use bytes::Bytes;
+use client::Client;
+use client::backups::{Backup, ListBackupsRequest, ListedBackup, RewrapBackupRequest};
+use futures_util::{StreamExt, TryStreamExt, stream};
+use key_service::{Barrier, Keyring};
+use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
+use state::RecordKind;
+use storage::backup::{BACKUP_END_BYTES, BackupHeader, BackupReader, BackupSum};
+use types::Timestamp;
+
+use self::args::BackupCommand;
+use self::keyring::OpeningArgs;
+use self::store::{StoreArgs, locate, place};
+use super::{block_on, connect};
+use crate::output::format::time;
+use crate::output::progress::Progress;
+use crate::output::{Output, Table, note, stdio};
+
+pub(super) use crate::output::format::size;
+
+/// The place that stands for stdout.
+const STDOUT: &str = "-";
+/// Bytes that are read from a file at once.
+const READ_BYTES: usize = 256 << 10;
+
+/// Runs a command on backups.
+pub(crate) fn run(command: BackupCommand, output: Output) -> anyhow::Result<()> {
+    block_on(Box::pin(async move {
+        match command {
+            BackupCommand::Create { to, store, connection } => {
+                // The place first: a backup that has nowhere to go costs the cluster something.
+                let place = if to == STDOUT { None } else { Some(place(&to, &store)?) };
+                create(&connect(&connection)?, place, output).await
+            }
+            BackupCommand::Check { file, opening, store } => check(&file, opening, &store, output).await,
+            BackupCommand::List { place: Some(of), store, .. } => {
+                let listing = place(&of, &store)?.list().await?;
+                let problems = listing.problems.iter().map(Row::from);
+                list(listing.backups.iter().map(Row::from).chain(problems).collect(), output)
+            }
+            BackupCommand::List { place: None, connection, .. } => {
+                let listed = connect(&connection)?.backups().list_backups(ListBackupsRequest {}).await?;
+                list(listed.backups.iter().map(Row::from).collect(), output)
+            }
+            BackupCommand::Rewrap { file, connection } => rewrap(&connect(&connection)?, &file, output).await,
+            BackupCommand::Schedule(command) => schedule::run(command, output).await,
+        }
+    }))
+}
+
+async fn create(client: &Client, place: Option<Place>, output: Output) -> anyhow::Result<()> {
+    let began = Instant::now();
+    let progress = Progress::start();
+    progress.phase("writing the backup");
+    let backup = client.create_backup().await?;
+    let secrets = backup.secrets();
+    let Some(place) = place else {
+        let made = to_stdout(backup, &progress).await?;
+        drop(progress);
+        let text = made.lines(secrets, began.elapsed(), "written to its end").join("\n");
+        // The output is the backup.
+        note(&text);
+        return Ok(());
+    };
+    let Stored { name, header, sum } = place.put(with_progress(pieces(backup), &progress), None).await?;
+    drop(progress);
+    let (made, took) = (Made { name, header, bytes: sum.bytes }, began.elapsed());
+    output.print(&made.json(secrets, took), |out| {
+        made.lines(secrets, took, "read back").iter().try_for_each(|line| writeln!(out, "{line}"))
+    })
+}
+
+/// The pieces of a backup for a place, which wants the reason if they end early.
+fn pieces(backup: Backup) -> Pieces {
+    let next = |backup: Option<Backup>| async move {
+        let mut backup = backup?;
+        match backup.next().await {
+            Ok(Some(piece)) => Some((Ok(piece), Some(backup))),
+            Ok(None) => None,
+            Err(error) => Some((Err(error.to_string()), None)),
+        }
+    };
+    stream::unfold(Some(backup), next).boxed()
+}
+
+/// Counts the pieces, and announces the read-back after the last one.
+fn with_progress(pieces: Pieces, progress: &Progress) -> Pieces {
+    let (meter, announce) = (progress.meter().clone(), progress.deferred_phase("reading it back"));
+    let end = stream::poll_fn(move |_| {
+        announce();
+        Poll::Ready(None)
+    });
+    pieces.inspect_ok(move |piece| meter.add(piece.len())).chain(end).boxed()
+}
+
+/// A backup that was made.
+struct Made {
+    name: BackupName,
+    header: BackupHeader,
+    bytes: u64,
+}
+
+impl Made {
+    fn lines(&self, secrets: u64, took: Duration, end: &str) -> [String; 2] {
+        let Self { name, header, bytes } = self;
+        let (size, took) = (size(*bytes), time(took));
+        [
+            format!("{name}: {secrets} secrets, {size}, log index {}, {took}, {end}", header.index),
+            format!("opens with: {}", opens_with(&header.keyring)),
+        ]
+    }
+
+    fn json(&self, secrets: u64, took: Duration) -> Value {
+        json!({
+            "name": self.name.to_string(),
+            "secrets": secrets,
+            "bytes": self.bytes,
+            "log_index": self.header.index,
+            "epoch": self.header.founding.epoch,
+            "seconds": took.as_secs_f64(),
+            "opens_with": opens_with(&self.header.keyring),
+        })
+    }
+}
+
+/// Writes a backup to stdout, and compares its hash on the way: it cannot be read back.
+async fn to_stdout(mut backup: Backup, progress: &Progress) -> anyhow::Result<Made> {
+    let mut out = stdio::raw_stdout();
+    let (mut hash, mut bytes, mut header, mut last) = (Sha256::new(), 0, None, Bytes::new());
+    while let Some(piece) = backup.next().await? {
+        if header.is_none() {
+            header = Some(BackupReader::begin(&piece[..])?.header().clone());
+        }
+        out.write_all(&piece)?;
+        progress.meter().add(piece.len());
+        bytes += u64::try_from(piece.len())?;
+        hash.update(&last);
+        last = piece;
+    }
+    out.flush()?;
+    // The last piece is the end of the file, and the last bytes of that are the hash of everything before them.
+    let end = last.len().checked_sub(32).filter(|_| last.len() == BACKUP_END_BYTES);
+    let (before, told) = last.split_at(end.context("the backup is cut short")?);
+    hash.update(before);
+    anyhow::ensure!(hash.finalize()[..] == *told, "the backup was damaged on its way");
+    let header = header.context("the backup is empty")?;
+    Ok(Made { name: BackupName::of(&header), header, bytes })
+}
+
+/// Reads a backup to its end. With a barrier it opens all records, and counts the secrets.
+fn read(backup: OpenBackup, barrier: Option<Arc<Barrier>>) -> anyhow::Result<(BackupSum, Option<u64>)> {
+    let Some(barrier) = barrier else { return Ok((backup.finish()?, None)) };
+    let mut secrets = 0;
+    let checked = backup.visit(&barrier, |key, _| {
+        secrets += u64::from(key.kind == RecordKind::Secret);
+        ControlFlow::Continue(())
+    })?;
+    Ok((checked.context("the backup was not read to its end")?.sum, Some(secrets)))
+}
+
+async fn check(file: &str, opening: OpeningArgs, store: &StoreArgs, output: Output) -> anyhow::Result<()> {
+    let ((place, name), progress) = (locate(file, store)?, Progress::start());
+    let backup = place.open(&name, progress.meter()).await.with_context(|| file.to_owned())?;
+    let header = backup.header().clone();
+    let barrier = if opening.is_given() { Some(Arc::new(opening.open(&header)?)) } else { None };
+    let is_open = barrier.is_some();
+    progress.phase("checking the backup");
+    let read = tokio::task::spawn_blocking(move || read(backup, barrier));
+    let (sum, secrets) = read.await?.with_context(|| file.to_owned())?;
+    drop(progress);
+    let full = BackupName::of(&header).full().map(|full| full.to_string());
+    let opens_with = opens_with(&header.keyring);
+    let json = json!({
+        "whole": true,
+        "opened": is_open,
+        "secrets": secrets,
+        "bytes": sum.bytes,
+        "sha256": hex::encode(sum.sha256),
+        "cluster_id": header.cluster.to_string(),
+        "epoch": header.founding.epoch,
+        "log_index": header.index,
+        "increment_to": full,
+        "at": told_time(header.at),
+        "opens_with": opens_with,
+    });
+    output.print(&json, |out| {
+        let (cluster, epoch, index) = (BackupName::short(header.cluster), header.founding.epoch, header.index);
+        let (size, at) = (size(sum.bytes), told_time(header.at));
+        writeln!(out, "cluster {cluster}, epoch {epoch}, log index {index}, {at}: {size}, whole")?;
+        if let Some(full) = &full {
+            writeln!(out, "an increment to {full}, which is whole too")?;
+        }
+        match secrets {
+            Some(secrets) => writeln!(out, "opens, digest right; {secrets} secrets"),
+            None => writeln!(out, "not opened. It opens with: {opens_with}"),
+        }
+    })
+}
+
+/// A line of a listing.
+struct Row {
+    name: String,
+    /// The error, if the file is unreadable.
+    facts: Result<Facts, String>,
+}
+
+#[derive(Clone, Copy)]
+struct Facts {
+    bytes: u64,
+    at: Timestamp,
+    is_whole: bool,
+}
+
+impl From<&Found> for Row {
+    fn from(found: &Found) -> Self {
+        let facts = Facts { bytes: found.bytes, at: found.at, is_whole: found.is_whole };
+        Self { name: found.file.display().to_string(), facts: Ok(facts) }
+    }
+}
+
+impl From<&Problem> for Row {
+    fn from(problem: &Problem) -> Self {
+        Self { name: problem.file.display().to_string(), facts: Err(problem.error.clone()) }
+    }
+}
+
+impl From<&ListedBackup> for Row {
+    fn from(listed: &ListedBackup) -> Self {
+        let facts = Facts { bytes: listed.bytes, at: Timestamp::from_millis(listed.at_ms), is_whole: listed.whole };
+        Self { name: listed.name.clone(), facts: listed.error.clone().map_or(Ok(facts), Err) }
+    }
+}
+
+fn list(rows: Vec<Row>, output: Output) -> anyhow::Result<()> {
+    let json = |Row { name, facts }: &Row| match facts {
+        Ok(facts) => json!({ "name": name, "bytes": facts.bytes, "at": told_time(facts.at), "whole": facts.is_whole }),
+        Err(error) => json!({ "name": name, "bytes": null, "at": null, "whole": false, "error": error }),
+    };
+    let json: Vec<Value> = rows.iter().map(json).collect();
+    let cells = |Row { name, facts }: &Row| match facts {
+        Ok(facts) => {
+            let remark = if facts.is_whole { "" } else { "cut short: it is no backup" };
+            [name.clone(), told_time(facts.at), size(facts.bytes), remark.to_owned()]
+        }
+        Err(error) => [name.clone(), "-".to_owned(), "-".to_owned(), format!("unreadable: {error}")],
+    };
+    output.print_table(
+        &json!({ "backups": json }),
+        || Table::new(["NAME", "WRITTEN", "SIZE", ""]).with(rows.iter().map(cells)),
+        |out| {
+            rows.iter().map(cells).try_for_each(|cells| {
+                let used = cells.iter().rposition(|cell| !cell.is_empty()).map_or(0, |last| last + 1);
+                stdio::write_fields(out, &cells[..used])
+            })
+        },
+    )
+}
+
+async fn rewrap(client: &Client, file: &Path, output: Output) -> anyhow::Result<()> {
+    let opened = File::open(file).with_context(|| format!("cannot read {}", file.display()))?;
+    let backup = BackupReader::begin(BufReader::with_capacity(READ_BYTES, opened));
+    let backup = backup.with_context(|| file.display().to_string())?;
+    let answer = client.backups().rewrap_backup(RewrapBackupRequest { front: backup.front() }).await?;
+    let keyring = Keyring::decode(&answer.keyring).context("the cluster's keyring cannot be read")?;
+    let (day, opens_with) = (date(backup.header().at), opens_with(&keyring));
+    let pieces = backup.rewrapped(keyring)?.map(|piece| piece.map(Bytes::from).map_err(|error| error.to_string()));
+    let progress = Progress::start();
+    progress.phase("rewriting the backup");
+    let sum = replace(file, with_progress(stream::iter(pieces).boxed(), &progress)).await?;
+    drop(progress);
+    let json = json!({ "file": file.display().to_string(), "bytes": sum.bytes, "opens_with": opens_with });
+    output.print(&json, |out| {
+        writeln!(out, "{}: the backup of {day} opens with {opens_with}", file.display())?;
+        writeln!(out, "copies of it open as before")
+    })
+}
+
+/// A moment as people and programs read it.
+pub(super) fn told_time(at: Timestamp) -> String {
+    let moment = i64::try_from(at.as_millis()).ok().and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok());
+    moment.map(|moment| moment.strftime("%Y-%m-%dT%H:%M:%SZ").to_string()).unwrap_or_default()
+}

@@ -1,0 +1,287 @@
+//! `conclave cluster certificates`, `conclave cluster authority` and `conclave cluster client-ca`.
+
+use std::io::{self, Write};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use anyhow::Context;
+use client::{AuthorityStatus, Client, ClusterCertificates, EndingClient, NodeCertificate};
+use net::pki::{self, CertificateAuthority};
+use serde_json::{Value, json};
+use state::AuthorityRole;
+use zeroize::Zeroizing;
+
+use super::certificates_args::{AuthorityArgs, AuthorityCommand, ClientCaArgs, ClientCaCommand};
+use crate::commands::connect;
+use crate::commands::operator::Authorities;
+use crate::commands::secret::{date, day};
+use crate::input::read_certificates;
+use crate::output::Output;
+
+const DAY: Duration = Duration::from_hours(24);
+/// Time before its end from which a certificate that nothing renews is a failure.
+const LAST_DAYS: Duration = Duration::from_hours(14 * 24);
+
+/// Shows the certificates of all nodes.
+///
+/// # Errors
+/// Also when one ends soon and nothing will renew it.
+pub(crate) async fn show(client: &Client, output: Output) -> anyhow::Result<()> {
+    let (all, now) = (client.certificates().await?, SystemTime::now());
+    output.print(&all_json(&all), |out| write_all(out, &all))?;
+    let ending = all.certificates.iter().filter(|certificate| is_forgotten(certificate, now)).count();
+    anyhow::ensure!(ending == 0, "{ending} of the certificates end within 14 days, and nothing renews them");
+    Ok(())
+}
+
+/// Returns whether a certificate ends soon that an operator renews, or a node that should have done so a day ago.
+fn is_forgotten(certificate: &NodeCertificate, now: SystemTime) -> bool {
+    let is_renewed = certificate.renews_ms.is_some_and(|renews| at(renews) + DAY > now);
+    !is_renewed && at(certificate.ends_ms) < now + LAST_DAYS
+}
+
+/// Changes the authority of nodes or of client ports.
+pub(crate) async fn authority(command: AuthorityCommand, output: Output) -> anyhow::Result<()> {
+    match command {
+        AuthorityCommand::Import(args) => import(args, output).await,
+        AuthorityCommand::Rotate { drop: false, args } => rotate(args, output).await,
+        AuthorityCommand::Rotate { drop: true, args } => drop_former(args, output).await,
+    }
+}
+
+async fn import(args: AuthorityArgs, output: Output) -> anyhow::Result<()> {
+    let AuthorityArgs { authority, dir, connection } = args;
+    let (role, directory) = (authority.role(), Authorities::find(dir, connection.ca.as_deref())?);
+    let client = connect(&connection)?;
+    if let Some(known) = status_of(&client, role).await? {
+        let changed = directory.reconcile(role, &known.certificate)?;
+        let outcome = if changed { "The operator directory now has it too" } else { "Nothing was changed" };
+        let mut json = authority_json(&known);
+        json["changed"] = changed.into();
+        return output.print(&json, |out| {
+            writeln!(out, "the cluster has {} authority {} already. {outcome}", known.authority, known.number)?;
+            write_authority(out, &known)
+        });
+    }
+    let present = directory.present(role)?;
+    give(&client, role, &present).await?;
+    directory.settle(role, &present)?;
+    tell(&status_of(&client, role).await?.context("the cluster does not have the authority yet")?, output)
+}
+
+async fn rotate(args: AuthorityArgs, output: Output) -> anyhow::Result<()> {
+    let AuthorityArgs { authority, dir, connection } = args;
+    let (role, directory) = (authority.role(), Authorities::find(dir, connection.ca.as_deref())?);
+    let (client, name) = (connect(&connection)?, role.name());
+    anyhow::ensure!(
+        status_of(&client, role).await?.is_some(),
+        "the cluster has no {name} authority yet: `conclave cluster authority import {name}` gives it the first one"
+    );
+    let next = directory.next(role, SystemTime::now())?;
+    give(&client, role, &next).await?;
+    directory.settle(role, &next)?;
+    tell(&status_of(&client, role).await?.context("the cluster does not have the authority yet")?, output)
+}
+
+async fn drop_former(args: AuthorityArgs, output: Output) -> anyhow::Result<()> {
+    let AuthorityArgs { authority, dir, connection } = args;
+    let (client, role) = (connect(&connection)?, authority.role());
+    let before = client.certificates().await?;
+    let former = before.authorities.into_iter().find(|it| it.authority == role.name()).and_then(|it| it.former);
+    // Nodes of release 0.2.0 do not check this themselves.
+    anyhow::ensure!(
+        former.is_none() || !before.certificates.is_empty(),
+        "no node has reported its certificates yet, so the previous CA may still be in use. Retry in a few seconds. \
+         Nothing was changed"
+    );
+    client.drop_authority(role.name()).await?;
+    let directory = Authorities::find(dir, connection.ca.as_deref()).ok();
+    if let (Some(former), Some(directory)) = (former, &directory) {
+        directory.forget(&former)?;
+    }
+    let status = status_of(&client, role).await?.context("the cluster has no such authority")?;
+    if role == AuthorityRole::Node || status.number == 1 {
+        return tell(&status, output);
+    }
+    // Such a certificate may be signed by the client CA itself, and would no longer verify.
+    let is_external = |certificate: &NodeCertificate| certificate.kind == "server" && certificate.renews_ms.is_none();
+    let bundle = match directory {
+        None => Err("Run the command again with --dir, the operator directory"),
+        Some(_) if !status.waits_for.is_empty() => {
+            Err("A node has not reported a certificate from the current CA yet. Run the command again")
+        }
+        Some(_) if client.certificates().await?.certificates.iter().any(is_external) => {
+            Err("A node uses a server certificate that the cluster did not issue, so the file was not changed. Give \
+                 clients server-ca.pem or your own CA instead")
+        }
+        Some(directory) => Ok(directory
+            .trust_only(&status.certificate)
+            .context("the old server CA was dropped, but client-ca.pem still trusts it")?),
+    };
+    let mut json = authority_json(&status);
+    json["ca_bundle"] = json!(bundle.as_ref().ok());
+    output.print(&json, |out| {
+        writeln!(out, "the cluster has server authority {}", status.number)?;
+        match &bundle {
+            Ok(path) => writeln!(
+                out,
+                "next: distribute {} to all clients. Older copies still trust the dropped CA's key",
+                path.display()
+            ),
+            Err(advice) => writeln!(out, "warning: client-ca.pem may still trust the dropped CA's key. {advice}"),
+        }
+    })
+}
+
+async fn give(client: &Client, role: AuthorityRole, authority: &CertificateAuthority) -> anyhow::Result<()> {
+    let (certificate, key) = authority.to_pem();
+    let key = Zeroizing::new(key.expose_secret().as_bytes().to_vec());
+    Ok(client.set_authority(role.name(), certificate, key).await?)
+}
+
+async fn status_of(client: &Client, role: AuthorityRole) -> anyhow::Result<Option<AuthorityStatus>> {
+    let all = client.certificates().await?;
+    Ok(all.authorities.into_iter().find(|status| status.authority == role.name()))
+}
+
+fn tell(status: &AuthorityStatus, output: Output) -> anyhow::Result<()> {
+    output.print(&authority_json(status), |out| {
+        writeln!(out, "the cluster has {} authority {}", status.authority, status.number)?;
+        write_authority(out, status)
+    })
+}
+
+/// Changes the authorities whose clients the nodes take.
+pub(crate) async fn client_ca(command: ClientCaCommand, output: Output) -> anyhow::Result<()> {
+    let (ClientCaArgs { certificate, connection }, trusted) = match command {
+        ClientCaCommand::Add(args) => (args, true),
+        ClientCaCommand::Remove(args) => (args, false),
+    };
+    let text = read_certificates(&certificate)?;
+    // `client-ca.pem` may also list the server CA. The cluster rejects anything but one CA certificate.
+    let mut client_cas = pki::certificates(&text).unwrap_or_default();
+    client_cas.retain(|authority| pki::may_sign_clients(authority));
+    let pem = if let [only] = &client_cas[..] { only } else { &text };
+    connect(&connection)?.set_client_authority(pem, trusted).await?;
+    output.print(&json!({ "trusted": trusted }), |out| match trusted {
+        true => writeln!(out, "all nodes take clients of {}", certificate.display()),
+        false => writeln!(out, "no node takes clients of {} any more", certificate.display()),
+    })
+}
+
+fn at(ms: u64) -> SystemTime {
+    UNIX_EPOCH + Duration::from_millis(ms)
+}
+
+fn all_json(all: &ClusterCertificates) -> Value {
+    let certificate = |NodeCertificate { node, kind, ends_ms, renews_ms, path }: &NodeCertificate| {
+        let renews = renews_ms.map(|renews| date(at(renews)));
+        json!({ "node": node, "kind": kind, "ends": date(at(*ends_ms)), "renews": renews, "path": path })
+    };
+    let client = |EndingClient { name, ends_ms }: &EndingClient| json!({ "uri": name, "ends": date(at(*ends_ms)) });
+    json!({
+        "certificates": all.certificates.iter().map(certificate).collect::<Vec<_>>(),
+        "authorities": all.authorities.iter().map(authority_json).collect::<Vec<_>>(),
+        "clients": all.clients.iter().map(client).collect::<Vec<_>>(),
+    })
+}
+
+fn authority_json(AuthorityStatus { authority, number, certificate, former, waits_for }: &AuthorityStatus) -> Value {
+    json!({
+        "authority": authority,
+        "number": number,
+        "certificate": certificate,
+        "former": former,
+        "waits_for": waits_for,
+    })
+}
+
+fn write_all(out: &mut dyn Write, all: &ClusterCertificates) -> io::Result<()> {
+    for NodeCertificate { node, kind, ends_ms, renews_ms, path } in &all.certificates {
+        write!(out, "node {node:<3} {kind:<8} until {}   ", day(at(*ends_ms)))?;
+        match renews_ms {
+            Some(renews) => writeln!(out, "renews itself on {}", day(at(*renews)))?,
+            None => writeln!(out, "{path}: yours to renew; read again when it changes")?,
+        }
+    }
+    all.authorities.iter().try_for_each(|status| write_authority(out, status))?;
+    all.clients.iter().try_for_each(|EndingClient { name, ends_ms }| {
+        writeln!(out, "client {name}   until {}   was seen lately and needs a new one", day(at(*ends_ms)))
+    })
+}
+
+/// Says how far the change to an authority is, while the one before it counts too.
+fn write_authority(out: &mut dyn Write, status: &AuthorityStatus) -> io::Result<()> {
+    let AuthorityStatus { authority, former, waits_for, .. } = status;
+    if former.is_none() {
+        return Ok(());
+    }
+    let waits_for: Vec<String> = waits_for.iter().map(u64::to_string).collect();
+    match (&waits_for[..], authority.as_str()) {
+        ([], "server") => writeln!(
+            out,
+            "the {authority} authority before it is still trusted: once all clients know the new one, \
+             `conclave cluster authority rotate server --drop`"
+        ),
+        ([], _) => writeln!(out, "the {authority} authority before it is about to go"),
+        (nodes, _) => writeln!(
+            out,
+            "the {authority} authority before it is still trusted: no new certificate yet on node {}",
+            nodes.join(", ")
+        ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
+
+    fn certificate(ends: u64, renews: Option<u64>) -> NodeCertificate {
+        NodeCertificate {
+            node: 2,
+            kind: if renews.is_some() { "node" } else { "server" }.to_owned(),
+            ends_ms: ends * DAY_MS,
+            renews_ms: renews.map(|day| day * DAY_MS),
+            path: "/etc/conclave/tls/server.pem".to_owned(),
+        }
+    }
+
+    #[test]
+    fn each_certificate_has_a_line_with_its_end_and_who_renews_it() {
+        let waits = AuthorityStatus {
+            authority: "node".to_owned(),
+            number: 2,
+            certificate: "new".to_owned(),
+            former: Some("old".to_owned()),
+            waits_for: vec![3],
+        };
+        let mut all = ClusterCertificates {
+            certificates: vec![certificate(20_901, Some(20_871)), certificate(20_818, None)],
+            authorities: vec![waits],
+            clients: vec![EndingClient { name: "spiffe://corp/billing".to_owned(), ends_ms: 20_818 * DAY_MS }],
+        };
+        let said = |all: &ClusterCertificates| {
+            let mut out = Vec::new();
+            write_all(&mut out, all).unwrap();
+            String::from_utf8(out).unwrap()
+        };
+        let expected = "node 2   node     until 2027-03-24   renews itself on 2027-02-22\n\
+                        node 2   server   until 2026-12-31   /etc/conclave/tls/server.pem: yours to renew; read again \
+                        when it changes\n\
+                        the node authority before it is still trusted: no new certificate yet on node 3\n\
+                        client spiffe://corp/billing   until 2026-12-31   was seen lately and needs a new one\n";
+        assert_eq!(said(&all), expected);
+        assert_eq!(all_json(&all)["certificates"][1]["ends"], "2026-12-31T00:00:00Z");
+        (all.authorities[0].authority, all.authorities[0].waits_for) = ("server".to_owned(), Vec::new());
+        assert!(said(&all).contains("authority rotate server --drop"));
+    }
+
+    #[test]
+    fn a_certificate_that_ends_soon_is_a_failure_if_nothing_renews_it() {
+        let is_forgotten = |ends, renews| is_forgotten(&certificate(ends, renews), at(100 * DAY_MS));
+        assert_eq!([113, 115].map(|ends| is_forgotten(ends, None)), [true, false]);
+        assert_eq!([98, 100, 110].map(|renews| is_forgotten(113, Some(renews))), [true, false, false]);
+        assert!(!is_forgotten(120, Some(90)), "a node that is away for a while");
+    }
+}

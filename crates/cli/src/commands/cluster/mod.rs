@@ -1,0 +1,407 @@
+//! `conclave cluster`.
+
+mod certificates;
+pub(crate) mod certificates_args;
+pub(crate) mod resume;
+mod upgrade;
+
+use std::io::{self, Write};
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use client::{BackupHealth, Client, ClusterHealth, NodeCheckpoint, NodeDigest, NodeFacts, NodeStatus, Quota, Role};
+use serde_json::{Value, json};
+use types::{NodeId, Timestamp};
+
+use super::backup::{size, told_time};
+use super::{block_on, connect, operator, seal};
+use crate::connection::Connection;
+use crate::output::{Output, warn};
+use crate::parser::ClusterCommand;
+use crate::prompt;
+
+/// Time for a node that is to be added to answer clients. It may be starting just now.
+const START_TIME: Duration = Duration::from_secs(3);
+/// Pause between two looks at it.
+const LOOK_PAUSE: Duration = Duration::from_millis(200);
+/// The word of TLS for a certificate that the authority of client ports has not issued.
+const NOT_FOR_CLIENTS: &str = "UnknownIssuer";
+const ONE_IS_LEFT: &str =
+    "One node is left: when it is lost, everything is lost. Add others with `conclave cluster add-node`.";
+
+/// Runs a command on the cluster.
+pub(crate) fn run(command: ClusterCommand, output: Output) -> anyhow::Result<()> {
+    block_on(Box::pin(async move {
+        match command {
+            ClusterCommand::Status { connection } => status(&connect(&connection)?, output).await,
+            ClusterCommand::Snapshot { connection } => snapshot(&connect(&connection)?, output).await,
+            ClusterCommand::Digest { connection } => digest(&connect(&connection)?, output).await,
+            ClusterCommand::AddNode { id, peer_addr, client_addr, connection } => {
+                clients_reach(id, &client_addr, &connection).await?;
+                let client = connect(&connection)?;
+                let added = client.add_node(id, &peer_addr, &client_addr).await;
+                let voters = settled(added, &client).await?;
+                output.print(&json!({ "voters": voters }), |out| writeln!(out, "voters: {voters:?}"))
+            }
+            ClusterCommand::RemoveNode { id, yes, connection } => {
+                let client = connect(&connection)?;
+                let was_member = look_before_removal(id, !yes && prompt::is_a_person(), &client).await?;
+                let voters = settled(client.remove_node(id).await, &client).await?;
+                let env = without_node(id, &connection);
+                output.print(&json!({ "voters": voters, "was_member": was_member }), |out| {
+                    if was_member == Some(false) {
+                        writeln!(out, "node {id} was no member; its id can no longer be used")?;
+                    }
+                    writeln!(out, "voters: {voters:?}")?;
+                    if let Some(env) = env {
+                        writeln!(out, "{} names the nodes that are left: source it again", env.display())?;
+                    }
+                    if voters.len() == 1 { writeln!(out, "{ONE_IS_LEFT}") } else { Ok(()) }
+                })
+            }
+            ClusterCommand::TransferLeader { id, connection } => {
+                let client = connect(&connection)?;
+                let leader = settled(client.transfer_leader(id).await, &client).await?;
+                output.print(&json!({ "leader": leader }), |out| writeln!(out, "leader: {leader}"))
+            }
+            ClusterCommand::Resume { yes, connection } => resume::run(yes, &connection, output).await,
+            ClusterCommand::Upgrade(command) => upgrade::run(command, output).await,
+            ClusterCommand::Certificates { connection } => certificates::show(&connect(&connection)?, output).await,
+            ClusterCommand::Authority(command) => certificates::authority(command, output).await,
+            ClusterCommand::ClientCa(command) => certificates::client_ca(command, output).await,
+            ClusterCommand::Quotas { connection } => quotas(&connect(&connection)?, output).await,
+            ClusterCommand::SetQuota { name, value, connection } => {
+                let quota = connect(&connection)?.set_quota(&name, value).await?;
+                output.print(&quota_json(&quota), |out| writeln!(out, "{}: {}", quota.name, quota.value))
+            }
+        }
+    }))
+}
+
+/// The answer to a change of the members.
+///
+/// # Errors
+/// The reason why it was not made, or that its outcome is unknown. The client only knows how its last attempt ended, at
+/// whatever node, so the members are asked whether they have a quorum.
+async fn settled<T>(answer: Result<T, client::Error>, client: &Client) -> anyhow::Result<T> {
+    let error = match answer {
+        Ok(answer) => return Ok(answer),
+        Err(error) => error,
+    };
+    if error.is_outcome_unknown() {
+        let error = anyhow::Error::from(error);
+        anyhow::bail!("{error:#}. `conclave cluster status` shows what came of it");
+    }
+    if matches!(error, client::Error::Unavailable(_))
+        && let Ok(ClusterHealth { status, without_quorum, .. }) = client.cluster_health().await
+        && let Some(why) = no_quorum(&status.nodes, &without_quorum)
+    {
+        anyhow::bail!("{why}. Nothing was changed");
+    }
+    Err(error.into())
+}
+
+/// Says why the members can change nothing, if it is for want of a quorum.
+fn no_quorum(nodes: &[NodeStatus], without_quorum: &[u64]) -> Option<String> {
+    let away = nodes.iter().filter_map(|NodeStatus { id, address, facts }| match facts {
+        None => Some(format!("node {id} at {address} does not answer")),
+        Some(facts) => facts.sealed.then(|| format!("node {id} is sealed")),
+    });
+    let away: Vec<String> = away.collect();
+    if 2 * (nodes.len() - away.len()) <= nodes.len() {
+        let away = away.join(", ");
+        return Some(format!("the cluster has no quorum: {away}. Start or unseal enough of them for a majority"));
+    }
+    (!without_quorum.is_empty()).then(|| {
+        "the cluster has no quorum: the nodes find no leader that a majority follows. An election takes seconds; if this \
+         lasts, check the network between them"
+            .to_owned()
+    })
+}
+
+/// Looks whether the node answers at the address that the members and `operator unseal` will have of it.
+///
+/// # Errors
+/// Another node or program answers there. An address that cannot be reached from here may be reached by the clients, so
+/// a script is only told, and a person is asked.
+async fn clients_reach(id: u64, address: &str, connection: &Connection) -> anyhow::Result<()> {
+    let deadline = Instant::now() + START_TIME;
+    let mut answer = seal::node_at(address, connection).await?;
+    while answer.as_ref().is_err_and(|why| !why.contains(NOT_FOR_CLIENTS)) && Instant::now() < deadline {
+        tokio::time::sleep(LOOK_PAUSE).await;
+        answer = seal::node_at(address, connection).await?;
+    }
+    match answer {
+        Ok(Some(other)) if other != id => {
+            anyhow::bail!("node {other} answers at --client-addr {address}, not node {id}. Nothing was changed")
+        }
+        Ok(_) => Ok(()),
+        Err(why) if why.contains(NOT_FOR_CLIENTS) => anyhow::bail!(
+            "what answers at --client-addr {address} has no certificate for clients of this cluster: is it the port for \
+             the other nodes? Nothing was changed"
+        ),
+        Err(why) => {
+            let text = format!("node {id} does not answer here at --client-addr {address}: {why}");
+            if prompt::is_a_person() {
+                return prompt::confirm(&format!("{text}. A member keeps its addresses."), "add");
+            }
+            warn(&text);
+            Ok(())
+        }
+    }
+}
+
+/// Looks whether a node is a member, and asks a person before an id is used up or one node is left alone. `None` where
+/// it is not known: the caller may be allowed to remove a node and not to see the cluster.
+async fn look_before_removal(id: u64, asks: bool, client: &Client) -> anyhow::Result<Option<bool>> {
+    let nodes = match client.cluster_status().await {
+        Ok(status) => status.nodes,
+        Err(error) if asks => return Err(error.into()),
+        Err(_) => return Ok(None),
+    };
+    let is_member = nodes.iter().any(|node| node.id == id);
+    match question(id, is_member, nodes.len()) {
+        Some(question) if asks => prompt::confirm(&question, "remove")?,
+        _ => {}
+    }
+    Ok(Some(is_member))
+}
+
+/// The question to a person before a node is removed, if there is one.
+fn question(id: u64, is_member: bool, members: usize) -> Option<String> {
+    if !is_member {
+        return Some(format!(
+            "Node {id} is no member. Removed all the same, its id can never be used again, and its certificate, if one was \
+             issued, is refused from then on."
+        ));
+    }
+    (members == 2).then(|| ONE_IS_LEFT.to_owned())
+}
+
+/// Takes a removed node out of the operator's `env` that the authority lies beside, if there is one; the file.
+fn without_node(id: u64, connection: &Connection) -> Option<PathBuf> {
+    let noted = operator::take_out(connection.ca.as_deref()?, NodeId(id));
+    noted.unwrap_or_else(|error| {
+        warn(&format!("the operator's directory still names node {id}: {error:#}"));
+        None
+    })
+}
+
+/// Prints the members.
+///
+/// # Errors
+/// Also if no node has a quorum.
+async fn status(client: &Client, output: Output) -> anyhow::Result<()> {
+    let ClusterHealth { status, without_quorum, held, backups, .. } = client.cluster_health().await?;
+    let node = |node: &NodeStatus| {
+        let mut json = status_json(node);
+        let has_quorum = node.facts.as_ref().filter(|facts| !facts.sealed).map(|_| !without_quorum.contains(&node.id));
+        json["quorum"] = has_quorum.into();
+        json
+    };
+    let nodes: Vec<Value> = status.nodes.iter().map(node).collect();
+    let backups_told = backups.as_ref().map(backups_json);
+    let serving = status.nodes.iter().filter(|node| node.facts.as_ref().is_some_and(|facts| !facts.sealed));
+    let (members, available) = (status.nodes.len(), serving.clone().count());
+    // The nodes' own verdict decides: the list also has learners, and a busy node may miss one status request.
+    let has_quorum = serving.clone().any(|node| !without_quorum.contains(&node.id));
+    let json = json!({
+        "cluster_id": status.cluster_id,
+        "nodes": nodes,
+        "quorum": has_quorum,
+        "held": held,
+        "backups": backups_told,
+    });
+    output.print(&json, |out| {
+        writeln!(
+            out,
+            "{:>4}  {:<9} {:>6} {:>10} {:>10}  {:<8} address",
+            "id", "role", "term", "applied", "last log", "version"
+        )?;
+        status.nodes.iter().try_for_each(|node| status_line(out, node))?;
+        for id in &without_quorum {
+            writeln!(
+                out,
+                "node {id} has no quorum: it finds no leader that a majority follows, and serves no requests"
+            )?;
+        }
+        if has_quorum && 2 * available <= members {
+            writeln!(out, "warning: only {available} of {members} nodes are available, which may be no quorum")?;
+        }
+        if held {
+            writeln!(out, "held since the restore: rotations and deletions wait for `conclave cluster resume`")?;
+        }
+        backups.map_or(Ok(()), |backups| writeln!(out, "{}", backups_line(&backups)))
+    })?;
+    match no_quorum(&status.nodes, &without_quorum) {
+        Some(why) if !has_quorum => anyhow::bail!(why),
+        _ => Ok(()),
+    }
+}
+
+fn backups_json(backups: &BackupHealth) -> Value {
+    let BackupHealth { last, failure, overdue, .. } = backups;
+    let (at, bytes) = last.map(|(at, bytes)| (told_time(Timestamp::from_millis(at)), bytes)).unzip();
+    json!({ "last": at, "bytes": bytes, "failure": failure, "overdue": overdue })
+}
+
+fn backups_line(backups: &BackupHealth) -> String {
+    let last = match backups.last {
+        Some((at, bytes)) => format!("the last one is of {}, {}", told_time(Timestamp::from_millis(at)), size(bytes)),
+        None => "there is none yet".to_owned(),
+    };
+    let failure = backups.failure.iter().map(|failure| format!("; {failure}")).collect::<String>();
+    let advice = if backups.overdue { ". Two are missing: `conclave backup schedule show`" } else { "" };
+    format!("backups: {last}{failure}{advice}")
+}
+
+fn status_json(node: &NodeStatus) -> Value {
+    let facts = node.facts.as_ref();
+    json!({
+        "id": node.id,
+        "role": facts.map(|f| role(f.role)),
+        "term": facts.map(|f| f.term),
+        "last_log": facts.map(|f| f.last_log),
+        "applied": facts.map(|f| f.applied),
+        "committed": facts.map(|f| f.committed),
+        "checkpoint": facts.map(|f| f.checkpoint),
+        "leader": facts.and_then(|f| f.leader),
+        "sealed": facts.map(|f| f.sealed),
+        "version": facts.map(|f| f.version.as_str()),
+        "address": node.address,
+        "reachable": facts.is_some(),
+    })
+}
+
+fn status_line(out: &mut dyn Write, node: &NodeStatus) -> io::Result<()> {
+    let NodeStatus { id, address, facts } = node;
+    match facts {
+        Some(NodeFacts { sealed: true, version, .. }) => {
+            writeln!(out, "{id:>4}  {:<9} {:>6} {:>10} {:>10}  {version:<8} {address}", "sealed", "-", "-", "-")
+        }
+        Some(NodeFacts { role: part, term, applied, last_log, version, .. }) => {
+            writeln!(out, "{id:>4}  {:<9} {term:>6} {applied:>10} {last_log:>10}  {version:<8} {address}", role(*part))
+        }
+        None => writeln!(out, "{id:>4}  {:<9} {:>6} {:>10} {:>10}  {:<8} {address}", "no answer", "-", "-", "-", "-"),
+    }
+}
+
+const fn role(role: Role) -> &'static str {
+    match role {
+        Role::Leader => "leader",
+        Role::Follower => "follower",
+        Role::Candidate => "candidate",
+        Role::Learner => "learner",
+        Role::Unspecified => "unknown",
+    }
+}
+
+async fn snapshot(client: &Client, output: Output) -> anyhow::Result<()> {
+    let nodes = client.cluster_checkpoint().await?;
+    let json: Vec<Value> = nodes
+        .iter()
+        .map(|NodeCheckpoint { id, result }| {
+            json!({ "id": id, "checkpoint": result.as_ref().ok(), "error": result.as_ref().err() })
+        })
+        .collect();
+    output.print(&json!({ "nodes": json }), |out| {
+        nodes.iter().try_for_each(|NodeCheckpoint { id, result }| match result {
+            Ok(index) => writeln!(out, "node {id}: checkpoint at {index}"),
+            Err(error) => writeln!(out, "node {id}: {error}"),
+        })
+    })?;
+    all_answered(nodes.iter().filter(|node| node.result.is_err()).count())
+}
+
+async fn digest(client: &Client, output: Output) -> anyhow::Result<()> {
+    let nodes = client.cluster_digest().await?;
+    let json: Vec<Value> = nodes
+        .iter()
+        .map(|NodeDigest { id, result }| match result {
+            Ok((applied, digest)) => json!({ "id": id, "applied": applied, "digest": hex::encode(digest) }),
+            Err(error) => json!({ "id": id, "applied": null, "digest": null, "error": error }),
+        })
+        .collect();
+    output.print(&json!({ "nodes": json }), |out| {
+        nodes.iter().try_for_each(|NodeDigest { id, result }| match result {
+            Ok((applied, digest)) => writeln!(out, "node {id}: {} at {applied}", hex::encode(digest)),
+            Err(error) => writeln!(out, "node {id}: {error}"),
+        })
+    })
+}
+
+async fn quotas(client: &Client, output: Output) -> anyhow::Result<()> {
+    let quotas = client.quotas().await?;
+    let json: Vec<Value> = quotas.iter().map(quota_json).collect();
+    output.print(&json!({ "quotas": json }), |out| {
+        writeln!(
+            out,
+            "{:<28} {:>10} {:>10} {:>10} {:>10}  what it counts",
+            "name", "value", "default", "lowest", "highest"
+        )?;
+        quotas.iter().try_for_each(|Quota { name, description, value, default, lowest, highest }| {
+            writeln!(out, "{name:<28} {value:>10} {default:>10} {lowest:>10} {highest:>10}  {description}")
+        })
+    })
+}
+
+fn quota_json(quota: &Quota) -> Value {
+    let Quota { name, description, value, default, lowest, highest } = quota;
+    json!({
+        "name": name,
+        "description": description,
+        "value": value,
+        "default": default,
+        "lowest": lowest,
+        "highest": highest,
+    })
+}
+
+fn all_answered(silent: usize) -> anyhow::Result<()> {
+    anyhow::ensure!(silent == 0, "{silent} of the nodes did not answer");
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_person_is_asked_before_an_id_is_used_up_or_one_node_is_left() {
+        assert!(question(8, false, 3).unwrap().contains("its id can never be used again"));
+        assert_eq!(question(2, true, 2).as_deref(), Some(ONE_IS_LEFT));
+        assert_eq!(question(2, true, 3), None);
+    }
+
+    fn facts(sealed: bool) -> NodeFacts {
+        NodeFacts {
+            role: Role::Unspecified,
+            term: 0,
+            last_log: 0,
+            committed: 0,
+            applied: 0,
+            checkpoint: 0,
+            leader: None,
+            sealed,
+            version: "0.1.0".to_owned(),
+        }
+    }
+
+    #[test]
+    fn a_change_that_finds_no_quorum_names_the_nodes_that_are_away() {
+        let node = |id, facts| NodeStatus { id, address: format!("n{id}:7401"), facts };
+        let open = |id| node(id, Some(facts(false)));
+        let why = no_quorum(&[open(1), node(2, None), node(3, Some(facts(true)))], &[1]).unwrap();
+        assert!(why.contains("node 2 at n2:7401 does not answer, node 3 is sealed"), "{why}");
+        assert!(no_quorum(&[open(1), open(2), node(3, None)], &[1, 2]).unwrap().contains("no leader"));
+        assert_eq!(no_quorum(&[open(1), open(2), node(3, None)], &[]), None);
+    }
+
+    #[test]
+    fn a_sealed_node_is_shown_as_sealed() {
+        let mut line = Vec::new();
+        status_line(&mut line, &NodeStatus { id: 3, address: "n:7401".to_owned(), facts: Some(facts(true)) }).unwrap();
+        let line = String::from_utf8(line).unwrap();
+        assert_eq!(line.split_whitespace().collect::<Vec<_>>(), ["3", "sealed", "-", "-", "-", "0.1.0", "n:7401"]);
+    }
+}

@@ -1,0 +1,91 @@
+//! `conclave cluster resume`.
+
+use std::io::{self, Write};
+
+use client::{Client, ClusterHold, RotationTrial};
+use serde_json::{Value, json};
+
+use crate::commands::connect;
+use crate::connection::Connection;
+use crate::output::Output;
+use crate::prompt;
+
+/// Secrets that one call has rotated anew.
+const ROTATED_AT_ONCE: usize = 100;
+
+/// Lists the deletions that are due, asks a person about them, and ends the hold of a restored cluster.
+pub(crate) async fn run(yes: bool, connection: &Connection, output: Output) -> anyhow::Result<()> {
+    let client = connect(connection)?;
+    let hold = client.cluster_hold().await?;
+    if !hold.held {
+        return output.print(&json!({ "held": false, "epoch": hold.epoch }), |out| {
+            writeln!(out, "the cluster is not held: rotations and deletions go on by themselves")
+        });
+    }
+    if let Some(question) = question(&hold).filter(|_| !yes) {
+        prompt::confirm(&question, "resume")?;
+    }
+    let trial = client.try_rotations().await?;
+    resume(&client, hold.epoch, &trial).await?;
+    output.print(&told(&hold, &trial), |out| write(out, &hold, &trial))
+}
+
+async fn resume(client: &Client, epoch: u64, trial: &RotationTrial) -> anyhow::Result<()> {
+    let failed: Vec<String> = trial.failures.iter().map(|(secret, _)| secret.clone()).collect();
+    client.resume_cluster(epoch, failed.iter().take(ROTATED_AT_ONCE).cloned().collect()).await?;
+    for more in failed.chunks(ROTATED_AT_ONCE).skip(1) {
+        client.resume_cluster(epoch, more.to_vec()).await?;
+    }
+    Ok(())
+}
+
+/// The question to a person, if anything is removed for good.
+fn question(hold: &ClusterHold) -> Option<String> {
+    let mut text = String::new();
+    for deletion in &hold.due {
+        text += &format!("  {} {}, due {}\n", deletion.kind, deletion.name, moment(deletion.due_ms));
+    }
+    let shown = u64::try_from(hold.due.len()).unwrap_or(u64::MAX);
+    if hold.due_count > shown {
+        text += &format!("  and {} more\n", hold.due_count - shown);
+    }
+    let ask = "Restore a secret first if you still need it: `conclave secret restore NAME`.";
+    (hold.due_count > 0).then(|| format!("These are removed for good within minutes:\n{text}{ask}"))
+}
+
+pub(crate) fn moment(ms: u64) -> String {
+    let moment = i64::try_from(ms).ok().and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok());
+    moment.map_or_else(|| "-".to_owned(), |moment| moment.strftime("%Y-%m-%dT%H:%MZ").to_string())
+}
+
+fn told(hold: &ClusterHold, trial: &RotationTrial) -> Value {
+    let failures = trial.failures.iter().map(|(secret, why)| json!({ "secret": secret, "why": why }));
+    json!({
+        "held": false,
+        "epoch": hold.epoch,
+        "deletions": hold.due_count,
+        "tried": trial.tried,
+        "rotated_anew": failures.collect::<Vec<_>>(),
+    })
+}
+
+fn write(out: &mut dyn Write, hold: &ClusterHold, trial: &RotationTrial) -> io::Result<()> {
+    writeln!(out, "resumed: {} deletions that are due, {} secrets that rotate", hold.due_count, hold.rotating)?;
+    let taken = trial.tried.saturating_sub(u64::try_from(trial.failures.len()).unwrap_or(u64::MAX));
+    writeln!(out, "{taken} of {} secrets log in at their databases", trial.tried)?;
+    for (secret, why) in &trial.failures {
+        writeln!(out, "rotated anew: {secret}, since {why}")?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn moments_are_told_to_the_minute() {
+        assert_eq!(moment(1_798_077_600_000), "2026-12-24T02:00Z");
+        assert_eq!(moment(u64::MAX), "-");
+    }
+}

@@ -1,0 +1,197 @@
+//! `conclave cluster upgrade`.
+
+use std::io::{self, Write};
+use std::time::{Duration, Instant};
+
+use client::{Client, KnownLevels, NodeLevels, UpgradeStatus};
+use serde_json::{Value, json};
+
+use crate::commands::connect;
+use crate::output::Output;
+use crate::parser::UpgradeCommand;
+
+/// Time for the nodes to write their files anew, once a level was taken back.
+const REWRITE_TIME: Duration = Duration::from_mins(10);
+/// Pause between two questions whether they have.
+const ASK_PAUSE: Duration = Duration::from_secs(1);
+
+/// Runs a command on the level of the cluster.
+pub(crate) async fn run(command: UpgradeCommand, output: Output) -> anyhow::Result<()> {
+    let status = match command {
+        UpgradeCommand::Status { connection } => connect(&connection)?.upgrade_status().await?,
+        UpgradeCommand::Hold { connection } => connect(&connection)?.hold_upgrade().await?,
+        UpgradeCommand::Finalize { connection } => connect(&connection)?.finalize_upgrade().await?,
+        UpgradeCommand::Revert { connection } => revert(&connect(&connection)?).await?,
+    };
+    output.print(&status_json(&status), |out| write_status(out, &status))
+}
+
+/// Takes the level of the cluster back, and waits until the files of all nodes are free of it.
+async fn revert(client: &Client) -> anyhow::Result<UpgradeStatus> {
+    let status = client.upgrade_status().await?;
+    // The last way back may not be at its end.
+    let level = if with_files_above(&status).next().is_some() { status.level + 1 } else { status.level };
+    let begun = Instant::now();
+    loop {
+        let status = client.revert_upgrade(level).await?;
+        let is_done = with_files_above(&status).next().is_none() && status.nodes.iter().all(|node| node.result.is_ok());
+        if is_done {
+            return Ok(status);
+        }
+        anyhow::ensure!(
+            begun.elapsed() < REWRITE_TIME,
+            "level {level} is taken back, but not all nodes have written their files anew yet. Give the command again"
+        );
+        tokio::time::sleep(ASK_PAUSE).await;
+    }
+}
+
+/// Nodes whose files need a higher level than that of the cluster.
+fn with_files_above(status: &UpgradeStatus) -> impl Iterator<Item = u64> {
+    known(status).filter(move |(_, levels)| levels.in_files > status.level).map(|(id, _)| id)
+}
+
+fn known(status: &UpgradeStatus) -> impl Iterator<Item = (u64, &KnownLevels)> {
+    status.nodes.iter().filter_map(|node| Some((node.id, node.result.as_ref().ok()?)))
+}
+
+/// The newest level that a node knows.
+fn newest(status: &UpgradeStatus) -> u32 {
+    known(status).map(|(_, levels)| levels.newest).max().unwrap_or(status.level)
+}
+
+/// The node that is to be upgraded next, if one is behind the others.
+fn next(status: &UpgradeStatus) -> Option<u64> {
+    known(status).find(|(_, levels)| levels.newest < newest(status)).map(|(id, _)| id)
+}
+
+fn status_json(status: &UpgradeStatus) -> Value {
+    let node = |NodeLevels { id, result }: &NodeLevels| {
+        let levels = result.as_ref().ok();
+        json!({
+            "id": id,
+            "version": levels.map(|levels| levels.version.as_str()),
+            "oldest_level": levels.map(|levels| levels.oldest),
+            "newest_level": levels.map(|levels| levels.newest),
+            "level_in_files": levels.map(|levels| levels.in_files),
+            "error": result.as_ref().err(),
+        })
+    };
+    json!({
+        "level": status.level,
+        "held": status.held,
+        "rises_in_seconds": status.rises_in.map(|left| left.as_secs()),
+        "next": next(status),
+        "nodes": status.nodes.iter().map(node).collect::<Vec<_>>(),
+    })
+}
+
+fn write_status(out: &mut dyn Write, status: &UpgradeStatus) -> io::Result<()> {
+    let nodes = with_capital(&releases(status).join(", "));
+    write!(out, "level {}. {nodes}", status.level)?;
+    let above = status.level + 1;
+    match (next(status), status.rises_in) {
+        (Some(id), _) => write!(out, ". Next: node {id}")?,
+        (None, Some(left)) => write!(out, ". Level {above} comes within {} h", left.as_secs().div_ceil(3_600).max(1))?,
+        (None, None) => {}
+    }
+    if status.held && newest(status) > status.level {
+        write!(out, ". Held: level {above} comes with `conclave cluster upgrade finalize`")?;
+    } else if status.held {
+        write!(out, ". Held: the level stays after an upgrade, until `conclave cluster upgrade finalize`")?;
+    }
+    writeln!(out)?;
+    with_files_above(status).try_for_each(|id| {
+        writeln!(out, "node {id} still has files of level {above}: give `conclave cluster upgrade revert` again")
+    })
+}
+
+/// The releases with the nodes that run them, in the order of the nodes.
+fn releases(status: &UpgradeStatus) -> Vec<String> {
+    let mut groups: Vec<(String, Vec<u64>)> = Vec::new();
+    let mut silent = Vec::new();
+    for NodeLevels { id, result } in &status.nodes {
+        let release = match result {
+            Ok(KnownLevels { version, oldest, newest, .. }) if oldest == newest => {
+                format!("{version} (level {newest})")
+            }
+            Ok(KnownLevels { version, oldest, newest, .. }) => format!("{version} (levels {oldest}-{newest})"),
+            Err(why) => {
+                silent.push(why.clone());
+                continue;
+            }
+        };
+        match groups.iter_mut().find(|(known, _)| *known == release) {
+            Some((_, ids)) => ids.push(*id),
+            None => groups.push((release, vec![*id])),
+        }
+    }
+    groups.into_iter().map(|(release, ids)| format!("{} {release}", running(&ids))).chain(silent).collect()
+}
+
+fn running(ids: &[u64]) -> String {
+    let ids: Vec<String> = ids.iter().map(u64::to_string).collect();
+    match &ids[..] {
+        [others @ .., last] if !others.is_empty() => format!("nodes {} and {last} run", others.join(", ")),
+        _ => format!("node {} runs", ids.concat()),
+    }
+}
+
+fn with_capital(text: &str) -> String {
+    let mut letters = text.chars();
+    letters.next().map(|first| first.to_ascii_uppercase()).into_iter().chain(letters).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn node(id: u64, version: &str, oldest: u32, newest: u32) -> NodeLevels {
+        let levels = KnownLevels { version: version.to_owned(), oldest, newest, in_files: 3 };
+        NodeLevels { id, result: Ok(levels) }
+    }
+
+    fn said(status: &UpgradeStatus) -> String {
+        let mut out = Vec::new();
+        write_status(&mut out, status).unwrap();
+        String::from_utf8(out).unwrap()
+    }
+
+    #[test]
+    fn the_nodes_are_shown_by_their_releases_and_the_next_one_is_named() {
+        let nodes = vec![node(1, "0.10", 2, 4), node(2, "0.10", 2, 4), node(3, "0.9", 1, 3)];
+        let mixed = UpgradeStatus { level: 3, held: false, rises_in: None, nodes };
+        let expected = "level 3. Nodes 1 and 2 run 0.10 (levels 2-4), node 3 runs 0.9 (levels 1-3). Next: node 3\n";
+        assert_eq!(said(&mixed), expected);
+        assert_eq!(status_json(&mixed)["next"], 3);
+
+        let silent = NodeLevels { id: 9, result: Err("node 9 does not answer".to_owned()) };
+        let nodes = vec![node(1, "0.9", 1, 3), node(2, "0.9", 1, 3), node(3, "0.9", 1, 3), silent];
+        let whole = UpgradeStatus { nodes, ..mixed };
+        assert_eq!(said(&whole), "level 3. Nodes 1, 2 and 3 run 0.9 (levels 1-3), node 9 does not answer\n");
+        assert_eq!(status_json(&whole)["nodes"][3]["error"], "node 9 does not answer");
+    }
+
+    #[test]
+    fn a_rise_that_comes_or_is_held_is_told() {
+        let rises_in = Some(Duration::from_secs(3_601));
+        let upgraded = UpgradeStatus { level: 3, held: false, rises_in, nodes: vec![node(1, "0.10", 2, 4)] };
+        assert_eq!(said(&upgraded), "level 3. Node 1 runs 0.10 (levels 2-4). Level 4 comes within 2 h\n");
+        let held = UpgradeStatus { held: true, rises_in: None, ..upgraded };
+        assert!(said(&held).contains(". Held: level 4 comes with `conclave cluster upgrade finalize`"));
+        let reverted = UpgradeStatus { level: 2, ..held };
+        assert!(
+            said(&reverted)
+                .ends_with("\nnode 1 still has files of level 3: give `conclave cluster upgrade revert` again\n")
+        );
+    }
+
+    #[test]
+    fn hold_is_shown_before_and_during_an_upgrade() {
+        for first in [node(1, "0.9", 1, 3), node(1, "0.10", 2, 4)] {
+            let status =
+                UpgradeStatus { level: 3, held: true, rises_in: None, nodes: vec![first, node(2, "0.9", 1, 3)] };
+            assert!(said(&status).contains(". Held: "), "{}", said(&status));
+        }
+    }
+}

@@ -1,0 +1,105 @@
+//! `conclave completions`, and the answers to the scripts that it prints.
+//!
+//! A script asks this program for each completion, so names of secrets are offered too. The scripts are those of
+//! `clap_complete`, with two additions:
+//!
+//! * bash completes the names of files itself, as only bash quotes them rightly;
+//! * zsh may load the script from its function path.
+
+pub(crate) mod names;
+
+use std::env;
+use std::ffi::OsStr;
+use std::io::Write;
+
+use anyhow::Context;
+use clap::{Arg, Command, ValueHint};
+use clap_complete::Shell;
+use clap_complete::env::{CompleteEnv, Shells};
+
+use crate::output::stdio;
+use crate::parser::help::command as command_line;
+
+/// The variable by which a script asks for completions; its value is the shell.
+const VARIABLE: &str = "CONCLAVE_COMPLETE";
+const PROGRAM: &str = "conclave";
+const BASH: &str = "bash";
+
+/// Runs the function at once when zsh has loaded the script to complete the first word.
+const LOADED_BY_ZSH: &str = r#"if [ "$funcstack[1]" = "_conclave" ]; then _clap_dynamic_completer_conclave "$@"; fi"#;
+
+/// Answers a shell that completes a command line, and ends the process then.
+pub(crate) fn answer() {
+    let Some(shell) = env::var_os(VARIABLE) else { return };
+    let word = env::args_os().next_back().unwrap_or_default();
+    CompleteEnv::with_factory(|| offered(command_line(), &shell, &word)).var(VARIABLE).complete();
+}
+
+/// The command line, with only what fits the word.
+fn offered(command: Command, shell: &OsStr, word: &OsStr) -> Command {
+    let is_option = word.as_encoded_bytes().starts_with(b"-");
+    let is_path = |hint| matches!(hint, ValueHint::AnyPath | ValueHint::FilePath | ValueHint::DirPath);
+    let fitting = |argument: Arg| {
+        let is_file_of_bash = shell == BASH && is_path(argument.get_value_hint());
+        let argument = if is_file_of_bash { argument.value_hint(ValueHint::Other) } else { argument };
+        // A hidden argument is offered only where no other one fits.
+        let is_hidden = argument.is_hide_set() || !is_option && !argument.is_positional();
+        argument.hide(is_hidden)
+    };
+    let command = command.disable_help_flag(!is_option).disable_version_flag(!is_option);
+    command.mut_args(fitting).mut_subcommands(|command| offered(command, shell, word))
+}
+
+/// Prints what a shell needs to complete this command line.
+pub(crate) fn run(shell: Shell) -> anyhow::Result<()> {
+    let mut out = stdio::raw_stdout();
+    out.write_all(script(shell)?.as_bytes())?;
+    out.flush()?;
+    Ok(())
+}
+
+fn script(shell: Shell) -> anyhow::Result<String> {
+    let mut script = Vec::new();
+    let shells = Shells::builtins();
+    let completer = shells.completer(&shell.to_string()).context("there are no completions for this shell")?;
+    completer.write_registration(VARIABLE, PROGRAM, PROGRAM, PROGRAM, &mut script)?;
+    let script = String::from_utf8(script)?;
+    Ok(match shell {
+        Shell::Bash => script.replace("-o bashdefault", "-o bashdefault -o default"),
+        Shell::Zsh => format!("{script}{LOADED_BY_ZSH}\n"),
+        _ => script,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::ValueEnum;
+
+    use super::*;
+
+    fn offers(shell: &str, line: &str) -> Vec<String> {
+        let words: Vec<_> = line.split(' ').map(Into::into).collect();
+        let (last, word) = (words.len() - 1, line.rsplit(' ').next().unwrap());
+        let mut command = offered(command_line(), OsStr::new(shell), OsStr::new(word));
+        let offers = clap_complete::engine::complete(&mut command, words, last, None).unwrap();
+        offers.iter().map(|offer| offer.get_value().to_string_lossy().into_owned()).collect()
+    }
+
+    #[test]
+    fn every_shell_has_a_script_that_asks_this_program() {
+        for shell in Shell::value_variants() {
+            let script = script(*shell).unwrap();
+            assert!(script.contains(VARIABLE) && script.contains(PROGRAM), "{shell}: {script}");
+        }
+    }
+
+    #[test]
+    fn words_are_completed_and_options_only_behind_a_dash() {
+        assert_eq!(offers("zsh", "conclave secret ran"), ["random-password"]);
+        assert_eq!(offers("bash", "conclave dev restart-n"), ["restart-node"]);
+        assert!(offers("bash", "conclave secret ").contains(&"get".to_owned()));
+        assert!(!offers("bash", "conclave secret ").iter().any(|offer| offer.starts_with('-')));
+        assert!(offers("fish", "conclave secret versions x --incl").contains(&"--include-deprecated".to_owned()));
+        assert!(offers("bash", "conclave secret put x --from-file ").is_empty());
+    }
+}

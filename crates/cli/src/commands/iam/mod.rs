@@ -1,0 +1,684 @@
+//! `conclave iam`. JSON answers have the member names of the AWS API; dates are RFC 3339, and policies are JSON, not
+//! text.
+
+pub(crate) mod args;
+pub(crate) mod json;
+pub(crate) mod sessions;
+mod tables;
+
+use client::identity::{
+    AddUserToGroupRequest, AttachGroupPolicyRequest, AttachRolePolicyRequest, AttachUserPolicyRequest,
+    BindCertificateRequest, ContextEntry, CreateAccessKeyRequest, CreateGroupRequest, CreatePolicyRequest,
+    CreatePolicyVersionRequest, CreateRoleRequest, CreateUserRequest, DeleteAccessKeyRequest, DeleteGroupPolicyRequest,
+    DeleteGroupRequest, DeletePolicyRequest, DeletePolicyVersionRequest, DeleteRolePermissionsBoundaryRequest,
+    DeleteRolePolicyRequest, DeleteRoleRequest, DeleteUserPermissionsBoundaryRequest, DeleteUserPolicyRequest,
+    DeleteUserRequest, DetachGroupPolicyRequest, DetachRolePolicyRequest, DetachUserPolicyRequest,
+    GetAccessKeyLastUsedRequest, GetAccountSummaryRequest, GetGroupPolicyRequest, GetGroupRequest, GetPolicyRequest,
+    GetPolicyVersionRequest, GetRolePolicyRequest, GetRoleRequest, GetUserPolicyRequest, GetUserRequest, Identity,
+    ListAccessKeysRequest, ListAttachedGroupPoliciesRequest, ListAttachedRolePoliciesRequest,
+    ListAttachedUserPoliciesRequest, ListCertificateBindingsRequest, ListEntitiesForPolicyRequest,
+    ListGroupPoliciesRequest, ListGroupsForUserRequest, ListGroupsRequest, ListPoliciesRequest, ListPolicyTagsRequest,
+    ListPolicyVersionsRequest, ListRolePoliciesRequest, ListRoleTagsRequest, ListRolesRequest, ListUserPoliciesRequest,
+    ListUserTagsRequest, ListUsersRequest, PutGroupPolicyRequest, PutRolePermissionsBoundaryRequest,
+    PutRolePolicyRequest, PutUserPermissionsBoundaryRequest, PutUserPolicyRequest, RemoveUserFromGroupRequest,
+    SetDefaultPolicyVersionRequest, SimulateCustomPolicyRequest, SimulatePrincipalPolicyRequest, Tag, TagPolicyRequest,
+    TagRoleRequest, TagUserRequest, UnbindCertificateRequest, UntagPolicyRequest, UntagRoleRequest, UntagUserRequest,
+    UpdateAccessKeyRequest, UpdateAssumeRolePolicyRequest, UpdateGroupRequest, UpdateRoleDescriptionRequest,
+    UpdateRoleRequest, UpdateUserRequest,
+};
+use policy::Kind;
+use serde_json::{Map, Value};
+
+use self::args::{
+    AccountCommand as IamAccountCommand, AttachmentCommand, CertificateCommand, GroupCommand, IamCommand,
+    InlinePolicyCommand, ManagedPolicyCommand, RoleCommand, UserCommand,
+};
+use self::json::Json;
+use super::secret::pair;
+use super::{block_on, connect, policy};
+use crate::connection::Connection;
+use crate::input::policy_of;
+use crate::output::{Output, stdio};
+
+/// Runs an operation of IAM.
+pub(crate) fn run(command: IamCommand, output: Output) -> anyhow::Result<()> {
+    let answer = block_on(Box::pin(answer(command)))?;
+    print(&answer, output)
+}
+
+/// Prints an answer: tables for a person, and JSON for a program in any form.
+fn print(answer: &Value, output: Output) -> anyhow::Result<()> {
+    let is_for_a_person = output.is_for_a_person();
+    output.print(answer, |out| match answer {
+        Value::Object(members) if members.is_empty() => Ok(()),
+        _ if is_for_a_person => tables::write(out, answer),
+        _ => stdio::write_document(out, &format!("{answer:#}")),
+    })
+}
+
+/// The cluster's answer; of a listing, all pages.
+async fn answer(command: IamCommand) -> anyhow::Result<Value> {
+    match command {
+        IamCommand::Users(command) => users(command).await,
+        IamCommand::Groups(command) => groups(command).await,
+        IamCommand::Roles(command) => roles(command).await,
+        IamCommand::InlinePolicies(command) => inline_policies(command).await,
+        IamCommand::ManagedPolicies(command) => managed_policies(command).await,
+        IamCommand::Attachments(command) => attachments(command).await,
+        IamCommand::Certificates(command) => certificates(command).await,
+        IamCommand::Account(command) => account(command).await,
+        IamCommand::RevokeSessions(args) => sessions::revoke(args).await,
+        IamCommand::Mfa(command) => sessions::mfa(command).await,
+        IamCommand::OidcProvider(command) => sessions::oidc_provider(command).await,
+    }
+}
+
+async fn users(command: UserCommand) -> anyhow::Result<Value> {
+    Ok(match command {
+        UserCommand::CreateUser { path, user_name, permissions_boundary, tags, connection } => {
+            let request = CreateUserRequest { path, user_name, permissions_boundary, tags: parsed_tags(&tags)? };
+            identity(&connection)?.create_user(request).await?.json()
+        }
+        UserCommand::GetUser { user_name, connection } => {
+            let request = GetUserRequest { user_name };
+            identity(&connection)?.get_user(request).await?.json()
+        }
+        UserCommand::ListUsers { path_prefix, connection } => {
+            let identity = identity(&connection)?;
+            let request = ListUsersRequest { path_prefix, max_items: None, marker: None };
+            pages(async |marker| {
+                let answer = identity.list_users(ListUsersRequest { marker, ..request.clone() }).await?;
+                Ok((answer.json(), answer.marker))
+            })
+            .await?
+        }
+        UserCommand::UpdateUser { user_name, new_path, new_user_name, connection } => {
+            let request = UpdateUserRequest { user_name, new_path, new_user_name };
+            identity(&connection)?.update_user(request).await?.json()
+        }
+        UserCommand::DeleteUser { user_name, connection } => {
+            let request = DeleteUserRequest { user_name };
+            identity(&connection)?.delete_user(request).await?.json()
+        }
+        UserCommand::TagUser { user_name, tags, connection } => {
+            let request = TagUserRequest { user_name, tags: parsed_tags(&tags)? };
+            identity(&connection)?.tag_user(request).await?.json()
+        }
+        UserCommand::UntagUser { user_name, tag_keys, connection } => {
+            let request = UntagUserRequest { user_name, tag_keys };
+            identity(&connection)?.untag_user(request).await?.json()
+        }
+        UserCommand::ListUserTags { user_name, connection } => {
+            let identity = identity(&connection)?;
+            let request = ListUserTagsRequest { user_name, max_items: None, marker: None };
+            pages(async |marker| {
+                let answer = identity.list_user_tags(ListUserTagsRequest { marker, ..request.clone() }).await?;
+                Ok((answer.json(), answer.marker))
+            })
+            .await?
+        }
+        UserCommand::CreateAccessKey { user_name, connection } => {
+            let request = CreateAccessKeyRequest { user_name };
+            identity(&connection)?.create_access_key(request).await?.json()
+        }
+        UserCommand::ListAccessKeys { user_name, connection } => {
+            let identity = identity(&connection)?;
+            let request = ListAccessKeysRequest { user_name, max_items: None, marker: None };
+            pages(async |marker| {
+                let answer = identity.list_access_keys(ListAccessKeysRequest { marker, ..request.clone() }).await?;
+                Ok((answer.json(), answer.marker))
+            })
+            .await?
+        }
+        UserCommand::UpdateAccessKey { user_name, access_key_id, status, connection } => {
+            let request = UpdateAccessKeyRequest { user_name, access_key_id, status };
+            identity(&connection)?.update_access_key(request).await?.json()
+        }
+        UserCommand::DeleteAccessKey { user_name, access_key_id, connection } => {
+            let request = DeleteAccessKeyRequest { user_name, access_key_id };
+            identity(&connection)?.delete_access_key(request).await?.json()
+        }
+        UserCommand::GetAccessKeyLastUsed { access_key_id, connection } => {
+            let request = GetAccessKeyLastUsedRequest { access_key_id };
+            identity(&connection)?.get_access_key_last_used(request).await?.json()
+        }
+    })
+}
+
+async fn groups(command: GroupCommand) -> anyhow::Result<Value> {
+    Ok(match command {
+        GroupCommand::CreateGroup { path, group_name, connection } => {
+            let request = CreateGroupRequest { path, group_name };
+            identity(&connection)?.create_group(request).await?.json()
+        }
+        GroupCommand::GetGroup { group_name, connection } => {
+            let identity = identity(&connection)?;
+            let request = GetGroupRequest { group_name, max_items: None, marker: None };
+            pages(async |marker| {
+                let answer = identity.get_group(GetGroupRequest { marker, ..request.clone() }).await?;
+                Ok((answer.json(), answer.marker))
+            })
+            .await?
+        }
+        GroupCommand::ListGroups { path_prefix, connection } => {
+            let identity = identity(&connection)?;
+            let request = ListGroupsRequest { path_prefix, max_items: None, marker: None };
+            pages(async |marker| {
+                let answer = identity.list_groups(ListGroupsRequest { marker, ..request.clone() }).await?;
+                Ok((answer.json(), answer.marker))
+            })
+            .await?
+        }
+        GroupCommand::UpdateGroup { group_name, new_path, new_group_name, connection } => {
+            let request = UpdateGroupRequest { group_name, new_path, new_group_name };
+            identity(&connection)?.update_group(request).await?.json()
+        }
+        GroupCommand::DeleteGroup { group_name, connection } => {
+            let request = DeleteGroupRequest { group_name };
+            identity(&connection)?.delete_group(request).await?.json()
+        }
+        GroupCommand::AddUserToGroup { group_name, user_name, connection } => {
+            let request = AddUserToGroupRequest { group_name, user_name };
+            identity(&connection)?.add_user_to_group(request).await?.json()
+        }
+        GroupCommand::RemoveUserFromGroup { group_name, user_name, connection } => {
+            let request = RemoveUserFromGroupRequest { group_name, user_name };
+            identity(&connection)?.remove_user_from_group(request).await?.json()
+        }
+        GroupCommand::ListGroupsForUser { user_name, connection } => {
+            let identity = identity(&connection)?;
+            let request = ListGroupsForUserRequest { user_name, max_items: None, marker: None };
+            pages(async |marker| {
+                let answer =
+                    identity.list_groups_for_user(ListGroupsForUserRequest { marker, ..request.clone() }).await?;
+                Ok((answer.json(), answer.marker))
+            })
+            .await?
+        }
+    })
+}
+
+async fn roles(command: RoleCommand) -> anyhow::Result<Value> {
+    Ok(match command {
+        RoleCommand::CreateRole {
+            path,
+            role_name,
+            assume_role_policy_document,
+            description,
+            max_session_duration,
+            permissions_boundary,
+            tags,
+            connection,
+        } => {
+            let request = CreateRoleRequest {
+                path,
+                role_name,
+                assume_role_policy_document: stored(&assume_role_policy_document, Kind::Trust)?,
+                description,
+                max_session_duration,
+                permissions_boundary,
+                tags: parsed_tags(&tags)?,
+            };
+            identity(&connection)?.create_role(request).await?.json()
+        }
+        RoleCommand::GetRole { role_name, connection } => {
+            let request = GetRoleRequest { role_name };
+            identity(&connection)?.get_role(request).await?.json()
+        }
+        RoleCommand::ListRoles { path_prefix, connection } => {
+            let identity = identity(&connection)?;
+            let request = ListRolesRequest { path_prefix, max_items: None, marker: None };
+            pages(async |marker| {
+                let answer = identity.list_roles(ListRolesRequest { marker, ..request.clone() }).await?;
+                Ok((answer.json(), answer.marker))
+            })
+            .await?
+        }
+        RoleCommand::UpdateRole { role_name, description, max_session_duration, connection } => {
+            let request = UpdateRoleRequest { role_name, description, max_session_duration };
+            identity(&connection)?.update_role(request).await?.json()
+        }
+        RoleCommand::UpdateRoleDescription { role_name, description, connection } => {
+            let request = UpdateRoleDescriptionRequest { role_name, description };
+            identity(&connection)?.update_role_description(request).await?.json()
+        }
+        RoleCommand::DeleteRole { role_name, connection } => {
+            let request = DeleteRoleRequest { role_name };
+            identity(&connection)?.delete_role(request).await?.json()
+        }
+        RoleCommand::UpdateAssumeRolePolicy { role_name, policy_document, connection } => {
+            let policy_document = stored(&policy_document, Kind::Trust)?;
+            let request = UpdateAssumeRolePolicyRequest { role_name, policy_document };
+            identity(&connection)?.update_assume_role_policy(request).await?.json()
+        }
+        RoleCommand::TagRole { role_name, tags, connection } => {
+            let request = TagRoleRequest { role_name, tags: parsed_tags(&tags)? };
+            identity(&connection)?.tag_role(request).await?.json()
+        }
+        RoleCommand::UntagRole { role_name, tag_keys, connection } => {
+            let request = UntagRoleRequest { role_name, tag_keys };
+            identity(&connection)?.untag_role(request).await?.json()
+        }
+        RoleCommand::ListRoleTags { role_name, connection } => {
+            let identity = identity(&connection)?;
+            let request = ListRoleTagsRequest { role_name, max_items: None, marker: None };
+            pages(async |marker| {
+                let answer = identity.list_role_tags(ListRoleTagsRequest { marker, ..request.clone() }).await?;
+                Ok((answer.json(), answer.marker))
+            })
+            .await?
+        }
+    })
+}
+
+async fn inline_policies(command: InlinePolicyCommand) -> anyhow::Result<Value> {
+    Ok(match command {
+        InlinePolicyCommand::PutUserPolicy { user_name, policy_name, policy_document, connection } => {
+            let policy_document = stored(&policy_document, Kind::Identity)?;
+            let request = PutUserPolicyRequest { user_name, policy_name, policy_document };
+            identity(&connection)?.put_user_policy(request).await?.json()
+        }
+        InlinePolicyCommand::GetUserPolicy { user_name, policy_name, connection } => {
+            let request = GetUserPolicyRequest { user_name, policy_name };
+            identity(&connection)?.get_user_policy(request).await?.json()
+        }
+        InlinePolicyCommand::DeleteUserPolicy { user_name, policy_name, connection } => {
+            let request = DeleteUserPolicyRequest { user_name, policy_name };
+            identity(&connection)?.delete_user_policy(request).await?.json()
+        }
+        InlinePolicyCommand::ListUserPolicies { user_name, connection } => {
+            let identity = identity(&connection)?;
+            let request = ListUserPoliciesRequest { user_name, max_items: None, marker: None };
+            pages(async |marker| {
+                let answer = identity.list_user_policies(ListUserPoliciesRequest { marker, ..request.clone() }).await?;
+                Ok((answer.json(), answer.marker))
+            })
+            .await?
+        }
+        InlinePolicyCommand::PutGroupPolicy { group_name, policy_name, policy_document, connection } => {
+            let policy_document = stored(&policy_document, Kind::Identity)?;
+            let request = PutGroupPolicyRequest { group_name, policy_name, policy_document };
+            identity(&connection)?.put_group_policy(request).await?.json()
+        }
+        InlinePolicyCommand::GetGroupPolicy { group_name, policy_name, connection } => {
+            let request = GetGroupPolicyRequest { group_name, policy_name };
+            identity(&connection)?.get_group_policy(request).await?.json()
+        }
+        InlinePolicyCommand::DeleteGroupPolicy { group_name, policy_name, connection } => {
+            let request = DeleteGroupPolicyRequest { group_name, policy_name };
+            identity(&connection)?.delete_group_policy(request).await?.json()
+        }
+        InlinePolicyCommand::ListGroupPolicies { group_name, connection } => {
+            let identity = identity(&connection)?;
+            let request = ListGroupPoliciesRequest { group_name, max_items: None, marker: None };
+            pages(async |marker| {
+                let answer =
+                    identity.list_group_policies(ListGroupPoliciesRequest { marker, ..request.clone() }).await?;
+                Ok((answer.json(), answer.marker))
+            })
+            .await?
+        }
+        InlinePolicyCommand::PutRolePolicy { role_name, policy_name, policy_document, connection } => {
+            let policy_document = stored(&policy_document, Kind::Identity)?;
+            let request = PutRolePolicyRequest { role_name, policy_name, policy_document };
+            identity(&connection)?.put_role_policy(request).await?.json()
+        }
+        InlinePolicyCommand::GetRolePolicy { role_name, policy_name, connection } => {
+            let request = GetRolePolicyRequest { role_name, policy_name };
+            identity(&connection)?.get_role_policy(request).await?.json()
+        }
+        InlinePolicyCommand::DeleteRolePolicy { role_name, policy_name, connection } => {
+            let request = DeleteRolePolicyRequest { role_name, policy_name };
+            identity(&connection)?.delete_role_policy(request).await?.json()
+        }
+        InlinePolicyCommand::ListRolePolicies { role_name, connection } => {
+            let identity = identity(&connection)?;
+            let request = ListRolePoliciesRequest { role_name, max_items: None, marker: None };
+            pages(async |marker| {
+                let answer = identity.list_role_policies(ListRolePoliciesRequest { marker, ..request.clone() }).await?;
+                Ok((answer.json(), answer.marker))
+            })
+            .await?
+        }
+    })
+}
+
+async fn managed_policies(command: ManagedPolicyCommand) -> anyhow::Result<Value> {
+    Ok(match command {
+        ManagedPolicyCommand::CreatePolicy { policy_name, path, policy_document, description, tags, connection } => {
+            let request = CreatePolicyRequest {
+                policy_name,
+                path,
+                policy_document: stored(&policy_document, Kind::Identity)?,
+                description,
+                tags: parsed_tags(&tags)?,
+            };
+            identity(&connection)?.create_policy(request).await?.json()
+        }
+        ManagedPolicyCommand::GetPolicy { policy_arn, connection } => {
+            let request = GetPolicyRequest { policy_arn };
+            identity(&connection)?.get_policy(request).await?.json()
+        }
+        ManagedPolicyCommand::ListPolicies { scope, only_attached, path_prefix, policy_usage_filter, connection } => {
+            let identity = identity(&connection)?;
+            let request = ListPoliciesRequest {
+                scope,
+                only_attached,
+                path_prefix,
+                policy_usage_filter,
+                max_items: None,
+                marker: None,
+            };
+            pages(async |marker| {
+                let answer = identity.list_policies(ListPoliciesRequest { marker, ..request.clone() }).await?;
+                Ok((answer.json(), answer.marker))
+            })
+            .await?
+        }
+        ManagedPolicyCommand::DeletePolicy { policy_arn, connection } => {
+            let request = DeletePolicyRequest { policy_arn };
+            identity(&connection)?.delete_policy(request).await?.json()
+        }
+        ManagedPolicyCommand::CreatePolicyVersion { policy_arn, policy_document, set_as_default, connection } => {
+            let policy_document = stored(&policy_document, Kind::Identity)?;
+            let request = CreatePolicyVersionRequest { policy_arn, policy_document, set_as_default };
+            identity(&connection)?.create_policy_version(request).await?.json()
+        }
+        ManagedPolicyCommand::GetPolicyVersion { policy_arn, version_id, connection } => {
+            let request = GetPolicyVersionRequest { policy_arn, version_id };
+            identity(&connection)?.get_policy_version(request).await?.json()
+        }
+        ManagedPolicyCommand::ListPolicyVersions { policy_arn, connection } => {
+            let identity = identity(&connection)?;
+            let request = ListPolicyVersionsRequest { policy_arn, max_items: None, marker: None };
+            pages(async |marker| {
+                let answer =
+                    identity.list_policy_versions(ListPolicyVersionsRequest { marker, ..request.clone() }).await?;
+                Ok((answer.json(), answer.marker))
+            })
+            .await?
+        }
+        ManagedPolicyCommand::DeletePolicyVersion { policy_arn, version_id, connection } => {
+            let request = DeletePolicyVersionRequest { policy_arn, version_id };
+            identity(&connection)?.delete_policy_version(request).await?.json()
+        }
+        ManagedPolicyCommand::SetDefaultPolicyVersion { policy_arn, version_id, connection } => {
+            let request = SetDefaultPolicyVersionRequest { policy_arn, version_id };
+            identity(&connection)?.set_default_policy_version(request).await?.json()
+        }
+        ManagedPolicyCommand::TagPolicy { policy_arn, tags, connection } => {
+            let request = TagPolicyRequest { policy_arn, tags: parsed_tags(&tags)? };
+            identity(&connection)?.tag_policy(request).await?.json()
+        }
+        ManagedPolicyCommand::UntagPolicy { policy_arn, tag_keys, connection } => {
+            let request = UntagPolicyRequest { policy_arn, tag_keys };
+            identity(&connection)?.untag_policy(request).await?.json()
+        }
+        ManagedPolicyCommand::ListPolicyTags { policy_arn, connection } => {
+            let identity = identity(&connection)?;
+            let request = ListPolicyTagsRequest { policy_arn, max_items: None, marker: None };
+            pages(async |marker| {
+                let answer = identity.list_policy_tags(ListPolicyTagsRequest { marker, ..request.clone() }).await?;
+                Ok((answer.json(), answer.marker))
+            })
+            .await?
+        }
+        ManagedPolicyCommand::ListEntitiesForPolicy {
+            policy_arn,
+            entity_filter,
+            path_prefix,
+            policy_usage_filter,
+            connection,
+        } => {
+            let identity = identity(&connection)?;
+            let request = ListEntitiesForPolicyRequest {
+                policy_arn,
+                entity_filter,
+                path_prefix,
+                policy_usage_filter,
+                max_items: None,
+                marker: None,
+            };
+            pages(async |marker| {
+                let answer = identity
+                    .list_entities_for_policy(ListEntitiesForPolicyRequest { marker, ..request.clone() })
+                    .await?;
+                Ok((answer.json(), answer.marker))
+            })
+            .await?
+        }
+    })
+}
+
+async fn attachments(command: AttachmentCommand) -> anyhow::Result<Value> {
+    Ok(match command {
+        AttachmentCommand::AttachUserPolicy { user_name, policy_arn, connection } => {
+            let request = AttachUserPolicyRequest { user_name, policy_arn };
+            identity(&connection)?.attach_user_policy(request).await?.json()
+        }
+        AttachmentCommand::DetachUserPolicy { user_name, policy_arn, connection } => {
+            let request = DetachUserPolicyRequest { user_name, policy_arn };
+            identity(&connection)?.detach_user_policy(request).await?.json()
+        }
+        AttachmentCommand::ListAttachedUserPolicies { user_name, path_prefix, connection } => {
+            let identity = identity(&connection)?;
+            let request = ListAttachedUserPoliciesRequest { user_name, path_prefix, max_items: None, marker: None };
+            pages(async |marker| {
+                let answer = identity
+                    .list_attached_user_policies(ListAttachedUserPoliciesRequest { marker, ..request.clone() })
+                    .await?;
+                Ok((answer.json(), answer.marker))
+            })
+            .await?
+        }
+        AttachmentCommand::AttachGroupPolicy { group_name, policy_arn, connection } => {
+            let request = AttachGroupPolicyRequest { group_name, policy_arn };
+            identity(&connection)?.attach_group_policy(request).await?.json()
+        }
+        AttachmentCommand::DetachGroupPolicy { group_name, policy_arn, connection } => {
+            let request = DetachGroupPolicyRequest { group_name, policy_arn };
+            identity(&connection)?.detach_group_policy(request).await?.json()
+        }
+        AttachmentCommand::ListAttachedGroupPolicies { group_name, path_prefix, connection } => {
+            let identity = identity(&connection)?;
+            let request = ListAttachedGroupPoliciesRequest { group_name, path_prefix, max_items: None, marker: None };
+            pages(async |marker| {
+                let answer = identity
+                    .list_attached_group_policies(ListAttachedGroupPoliciesRequest { marker, ..request.clone() })
+                    .await?;
+                Ok((answer.json(), answer.marker))
+            })
+            .await?
+        }
+        AttachmentCommand::AttachRolePolicy { role_name, policy_arn, connection } => {
+            let request = AttachRolePolicyRequest { role_name, policy_arn };
+            identity(&connection)?.attach_role_policy(request).await?.json()
+        }
+        AttachmentCommand::DetachRolePolicy { role_name, policy_arn, connection } => {
+            let request = DetachRolePolicyRequest { role_name, policy_arn };
+            identity(&connection)?.detach_role_policy(request).await?.json()
+        }
+        AttachmentCommand::ListAttachedRolePolicies { role_name, path_prefix, connection } => {
+            let identity = identity(&connection)?;
+            let request = ListAttachedRolePoliciesRequest { role_name, path_prefix, max_items: None, marker: None };
+            pages(async |marker| {
+                let answer = identity
+                    .list_attached_role_policies(ListAttachedRolePoliciesRequest { marker, ..request.clone() })
+                    .await?;
+                Ok((answer.json(), answer.marker))
+            })
+            .await?
+        }
+        AttachmentCommand::PutUserPermissionsBoundary { user_name, permissions_boundary, connection } => {
+            let request = PutUserPermissionsBoundaryRequest { user_name, permissions_boundary };
+            identity(&connection)?.put_user_permissions_boundary(request).await?.json()
+        }
+        AttachmentCommand::DeleteUserPermissionsBoundary { user_name, connection } => {
+            let request = DeleteUserPermissionsBoundaryRequest { user_name };
+            identity(&connection)?.delete_user_permissions_boundary(request).await?.json()
+        }
+        AttachmentCommand::PutRolePermissionsBoundary { role_name, permissions_boundary, connection } => {
+            let request = PutRolePermissionsBoundaryRequest { role_name, permissions_boundary };
+            identity(&connection)?.put_role_permissions_boundary(request).await?.json()
+        }
+        AttachmentCommand::DeleteRolePermissionsBoundary { role_name, connection } => {
+            let request = DeleteRolePermissionsBoundaryRequest { role_name };
+            identity(&connection)?.delete_role_permissions_boundary(request).await?.json()
+        }
+    })
+}
+
+async fn certificates(command: CertificateCommand) -> anyhow::Result<Value> {
+    Ok(match command {
+        CertificateCommand::BindCertificate {
+            certificate_uri,
+            user_name,
+            role_name,
+            role_session_name,
+            connection,
+        } => {
+            let request = BindCertificateRequest { certificate_uri, user_name, role_name, role_session_name };
+            identity(&connection)?.bind_certificate(request).await?.json()
+        }
+        CertificateCommand::UnbindCertificate { certificate_uri, connection } => {
+            identity(&connection)?.unbind_certificate(UnbindCertificateRequest { certificate_uri }).await?.json()
+        }
+        CertificateCommand::ListCertificateBindings { connection } => {
+            let identity = identity(&connection)?;
+            pages(async |marker| {
+                let request = ListCertificateBindingsRequest { max_items: None, marker };
+                let answer = identity.list_certificate_bindings(request).await?;
+                Ok((answer.json(), answer.marker))
+            })
+            .await?
+        }
+    })
+}
+
+async fn account(command: IamAccountCommand) -> anyhow::Result<Value> {
+    Ok(match command {
+        IamAccountCommand::SimulateCustomPolicy {
+            policy_input_list,
+            permissions_boundary_policy_input_list,
+            action_names,
+            resource_arns,
+            resource_policy,
+            resource_owner,
+            caller_arn,
+            context,
+            connection,
+        } => {
+            let identity = identity(&connection)?;
+            let request = SimulateCustomPolicyRequest {
+                policy_input_list: documents(&policy_input_list)?,
+                permissions_boundary_policy_input_list: documents(&permissions_boundary_policy_input_list)?,
+                action_names,
+                resource_arns,
+                resource_policy: resource_policy.as_deref().map(policy_of).transpose()?,
+                resource_owner,
+                caller_arn,
+                context_entries: context_entries(&context)?,
+                max_items: None,
+                marker: None,
+            };
+            pages(async |marker| {
+                let answer =
+                    identity.simulate_custom_policy(SimulateCustomPolicyRequest { marker, ..request.clone() }).await?;
+                Ok((answer.json(), answer.marker))
+            })
+            .await?
+        }
+        IamAccountCommand::SimulatePrincipalPolicy {
+            policy_source_arn,
+            policy_input_list,
+            permissions_boundary_policy_input_list,
+            action_names,
+            resource_arns,
+            resource_policy,
+            resource_owner,
+            caller_arn,
+            context,
+            connection,
+        } => {
+            let identity = identity(&connection)?;
+            let request = SimulatePrincipalPolicyRequest {
+                policy_source_arn,
+                policy_input_list: documents(&policy_input_list)?,
+                permissions_boundary_policy_input_list: documents(&permissions_boundary_policy_input_list)?,
+                action_names,
+                resource_arns,
+                resource_policy: resource_policy.as_deref().map(policy_of).transpose()?,
+                resource_owner,
+                caller_arn,
+                context_entries: context_entries(&context)?,
+                max_items: None,
+                marker: None,
+            };
+            pages(async |marker| {
+                let answer = identity
+                    .simulate_principal_policy(SimulatePrincipalPolicyRequest { marker, ..request.clone() })
+                    .await?;
+                Ok((answer.json(), answer.marker))
+            })
+            .await?
+        }
+        IamAccountCommand::GetAccountSummary { connection } => {
+            let request = GetAccountSummaryRequest {};
+            identity(&connection)?.get_account_summary(request).await?.json()
+        }
+    })
+}
+
+pub(super) fn identity(connection: &Connection) -> anyhow::Result<Identity> {
+    Ok(connect(connection)?.identity())
+}
+
+/// All pages of a listing as one.
+async fn pages(
+    mut page: impl AsyncFnMut(Option<String>) -> anyhow::Result<(Value, Option<String>)>,
+) -> anyhow::Result<Value> {
+    let mut whole = Map::new();
+    let mut marker = None;
+    loop {
+        let (members, next) = page(marker).await?;
+        let Value::Object(members) = members else { return Ok(members) };
+        for (name, member) in members {
+            match (whole.get_mut(&name), member) {
+                (Some(Value::Array(listed)), Value::Array(more)) => listed.extend(more),
+                (_, member) => drop(whole.insert(name, member)),
+            }
+        }
+        match next {
+            Some(next) => marker = Some(next),
+            None => return Ok(Value::Object(whole)),
+        }
+    }
+}
+
+fn parsed_tags(given: &[String]) -> anyhow::Result<Vec<Tag>> {
+    let tag = |text: &String| pair(text).map(|(key, value)| Tag { key: key.to_owned(), value: value.to_owned() });
+    given.iter().map(tag).collect()
+}
+
+fn context_entries(given: &[String]) -> anyhow::Result<Vec<ContextEntry>> {
+    let entry = |text: &String| {
+        let (key, value) = pair(text)?;
+        Ok(ContextEntry {
+            context_key_name: key.to_owned(),
+            context_key_values: vec![value.to_owned()],
+            context_key_type: "string".to_owned(),
+        })
+    };
+    given.iter().map(entry).collect()
+}
+
+/// A policy that is about to be stored, with warnings of what is probably not meant.
+fn stored(given: &str, kind: Kind) -> anyhow::Result<String> {
+    let text = policy_of(given)?;
+    policy::warn_of(&text, kind);
+    Ok(text)
+}
+
+fn documents(given: &[String]) -> anyhow::Result<Vec<String>> {
+    given.iter().map(|given| policy_of(given)).collect()
+}

@@ -1,0 +1,295 @@
+//! `conclave sts`, and what of `conclave iam` sessions begin with.
+
+pub(crate) mod args;
+
+use std::io::Write;
+
+use anyhow::Context;
+use client::identity::GetUserRequest;
+use client::sessions::{
+    AddClientIdToOidcProviderRequest, AssumeRoleRequest, AssumeRoleWithWebIdentityRequest, CreateOidcProviderRequest,
+    CreateVirtualMfaDeviceRequest, DeactivateMfaDeviceRequest, DeleteOidcProviderRequest,
+    DeleteVirtualMfaDeviceRequest, EnableMfaDeviceRequest, GetAccessKeyInfoRequest, GetCallerIdentityRequest,
+    GetOidcProviderRequest, GetSessionTokenRequest, ListMfaDevicesRequest, ListOidcProvidersRequest,
+    RemoveClientIdFromOidcProviderRequest, ResyncMfaDeviceRequest, RevokeRoleSessionsRequest,
+    RevokeUserSessionsRequest, UpdateOidcProviderKeysRequest, UpdateOidcProviderTokenReviewRequest,
+};
+use qrcodegen::{QrCode, QrCodeEcc};
+use serde_json::{Value, json};
+use types::ErrorCode;
+
+use self::args::{KeyArgs, MfaCommand, OidcProviderCommand, RevokeArgs, StsCommand};
+use super::json::Json;
+use super::{pages, parsed_tags};
+use crate::commands::{block_on, connect};
+use crate::input::{policy_of, read_certificates, read_jwks, read_token};
+use crate::output::{Output, stdio};
+use crate::prompt;
+
+/// Runs an operation of STS.
+pub(crate) fn run(command: StsCommand, output: Output) -> anyhow::Result<()> {
+    let answer = block_on(Box::pin(answer(command)))?;
+    super::print(&answer, output)
+}
+
+async fn answer(command: StsCommand) -> anyhow::Result<Value> {
+    Ok(match command {
+        StsCommand::GetCallerIdentity { connection } => {
+            connect(&connection)?.sessions().get_caller_identity(GetCallerIdentityRequest {}).await?.json()
+        }
+        StsCommand::GetAccessKeyInfo { access_key_id, connection } => {
+            let request = GetAccessKeyInfoRequest { access_key_id };
+            connect(&connection)?.sessions().get_access_key_info(request).await?.json()
+        }
+        StsCommand::GetSessionToken { duration_seconds, serial_number, token_code, connection } => {
+            let request = GetSessionTokenRequest { duration_seconds, serial_number, token_code };
+            connect(&connection)?.sessions().get_session_token(request).await?.json()
+        }
+        StsCommand::AssumeRole {
+            role_arn,
+            role_session_name,
+            policy_arns,
+            policy,
+            duration_seconds,
+            tags,
+            transitive_tag_keys,
+            external_id,
+            serial_number,
+            token_code,
+            source_identity,
+            connection,
+        } => {
+            let request = AssumeRoleRequest {
+                role_arn,
+                role_session_name,
+                policy_arns,
+                policy: policy.as_deref().map(policy_of).transpose()?,
+                duration_seconds,
+                tags: parsed_tags(&tags)?,
+                transitive_tag_keys,
+                external_id,
+                serial_number,
+                token_code,
+                source_identity,
+            };
+            connect(&connection)?.sessions().assume_role(request).await?.json()
+        }
+        StsCommand::AssumeRoleWithWebIdentity {
+            role_arn,
+            role_session_name,
+            web_identity_token_file,
+            duration_seconds,
+            connection,
+        } => {
+            let request = AssumeRoleWithWebIdentityRequest {
+                role_arn,
+                role_session_name: role_session_name.unwrap_or_default(),
+                web_identity_token: read_token(&web_identity_token_file)?,
+                policy_arns: Vec::new(),
+                policy: None,
+                duration_seconds,
+            };
+            connect(&connection)?.sessions().assume_role_with_web_identity(request).await?.json()
+        }
+    })
+}
+
+/// Ends the sessions of a role or a user.
+pub(super) async fn revoke(args: RevokeArgs) -> anyhow::Result<Value> {
+    let RevokeArgs { role_name, user_name, connection } = args;
+    let sessions = connect(&connection)?.sessions();
+    Ok(match (role_name, user_name) {
+        (Some(role_name), _) => sessions.revoke_role_sessions(RevokeRoleSessionsRequest { role_name }).await?.json(),
+        (None, user_name) => {
+            let request = RevokeUserSessionsRequest { user_name: user_name.unwrap_or_default() };
+            sessions.revoke_user_sessions(request).await?.json()
+        }
+    })
+}
+
+/// MFA devices.
+pub(super) async fn mfa(command: MfaCommand) -> anyhow::Result<Value> {
+    Ok(match command {
+        MfaCommand::Enable { user_name, device_name, connection } => {
+            let client = connect(&connection)?;
+            let user_name = match user_name {
+                Some(name) => {
+                    // Before the person scans a picture and types codes. Not everybody may look a user up.
+                    let asked = client.identity().get_user(GetUserRequest { user_name: Some(name.clone()) }).await;
+                    match asked {
+                        Err(error) if error.code() == Some(ErrorCode::NoSuchEntity) => return Err(error.into()),
+                        _ => name,
+                    }
+                }
+                None => {
+                    let caller = client.identity().get_user(GetUserRequest { user_name: None }).await?.user;
+                    let name = caller.map(|user| user.user_name).unwrap_or_default();
+                    anyhow::ensure!(!name.is_empty(), "root has no MFA device: name a user with --user-name");
+                    name
+                }
+            };
+            let devices = client.mfa_devices();
+            let name = device_name.unwrap_or_else(|| user_name.clone());
+            let request =
+                CreateVirtualMfaDeviceRequest { path: None, virtual_mfa_device_name: name.clone(), tags: Vec::new() };
+            let made = devices.create_virtual_mfa_device(request).await?;
+            show(&name, &made.base32_string_seed)?;
+            let serial_number = made.serial_number.clone();
+            let (authentication_code1, authentication_code2) = two_codes()?;
+            let request = EnableMfaDeviceRequest {
+                user_name: user_name.clone(),
+                serial_number: serial_number.clone(),
+                authentication_code1,
+                authentication_code2,
+            };
+            if let Err(error) = devices.enable_mfa_device(request).await {
+                // The seed of a device that was not enabled is lost.
+                let request = DeleteVirtualMfaDeviceRequest { serial_number };
+                let _ = devices.delete_virtual_mfa_device(request).await;
+                return Err(error.into());
+            }
+            json!({ "UserName": user_name, "SerialNumber": serial_number })
+        }
+        MfaCommand::Disable { user_name, serial_number, connection } => {
+            let devices = connect(&connection)?.mfa_devices();
+            let request = DeactivateMfaDeviceRequest { user_name, serial_number: serial_number.clone() };
+            let answer = devices.deactivate_mfa_device(request).await?.json();
+            devices.delete_virtual_mfa_device(DeleteVirtualMfaDeviceRequest { serial_number }).await?;
+            answer
+        }
+        MfaCommand::Resync { user_name, serial_number, connection } => {
+            let (authentication_code1, authentication_code2) = two_codes()?;
+            let request =
+                ResyncMfaDeviceRequest { user_name, serial_number, authentication_code1, authentication_code2 };
+            connect(&connection)?.mfa_devices().resync_mfa_device(request).await?.json()
+        }
+        MfaCommand::List { user_name, connection } => {
+            let devices = connect(&connection)?.mfa_devices();
+            pages(async |marker| {
+                let request = ListMfaDevicesRequest { user_name: user_name.clone(), marker, max_items: None };
+                let answer = devices.list_mfa_devices(request).await?;
+                Ok((answer.json(), answer.marker))
+            })
+            .await?
+        }
+    })
+}
+
+/// Asks for a code of an MFA device.
+pub(crate) fn code(prompt: &str) -> anyhow::Result<String> {
+    let typed = prompt::line(prompt)?.context("stdin has no MFA code")?;
+    Ok(typed.trim().to_owned())
+}
+
+fn two_codes() -> anyhow::Result<(String, String)> {
+    Ok((code("MFA code (not shown): ")?, code("The next MFA code: ")?))
+}
+
+/// Shows a seed, as a picture where that can be seen.
+fn show(device: &str, seed: &str) -> anyhow::Result<()> {
+    let mut out = stdio::raw_stdout();
+    if stdio::stdout_is_terminal() {
+        let device = device.replace('+', "%2B").replace('=', "%3D").replace(',', "%2C").replace('@', "%40");
+        let address = format!("otpauth://totp/Conclave:{device}?secret={seed}&issuer=Conclave");
+        let code = QrCode::encode_text(&address, QrCodeEcc::Low).context("the QR code cannot be made")?;
+        out.write_all(picture(&code).as_bytes())?;
+    }
+    writeln!(out, "Seed, for an app that takes no picture: {seed}")?;
+    Ok(out.flush()?)
+}
+
+/// Two rows of modules in one of characters, black on white whatever the terminal has.
+fn picture(code: &QrCode) -> String {
+    const MARGIN: i32 = 2;
+    let range = -MARGIN..code.size() + MARGIN;
+    let mut rows = String::new();
+    for y in range.clone().step_by(2) {
+        rows.push_str("\x1b[30;107m");
+        rows.extend(range.clone().map(|x| match (code.get_module(x, y), code.get_module(x, y + 1)) {
+            (true, true) => '█',
+            (true, false) => '▀',
+            (false, true) => '▄',
+            (false, false) => ' ',
+        }));
+        rows.push_str("\x1b[0m\n");
+    }
+    rows
+}
+
+/// Identity providers.
+pub(super) async fn oidc_provider(command: OidcProviderCommand) -> anyhow::Result<Value> {
+    Ok(match command {
+        OidcProviderCommand::Create { url, token_issuer, client_ids, keys, connection } => {
+            let (keys, keys_url, authorities) = key_source(keys)?;
+            let request = CreateOidcProviderRequest {
+                url,
+                client_id_list: client_ids,
+                thumbprint_list: Vec::new(),
+                tags: Vec::new(),
+                keys,
+                keys_url,
+                authorities,
+                token_issuer,
+            };
+            connect(&connection)?.oidc_providers().create_oidc_provider(request).await?.json()
+        }
+        OidcProviderCommand::Get { arn, connection } => {
+            let request = GetOidcProviderRequest { open_id_connect_provider_arn: arn };
+            connect(&connection)?.oidc_providers().get_oidc_provider(request).await?.json()
+        }
+        OidcProviderCommand::List { connection } => {
+            connect(&connection)?.oidc_providers().list_oidc_providers(ListOidcProvidersRequest {}).await?.json()
+        }
+        OidcProviderCommand::Delete { arn, connection } => {
+            let request = DeleteOidcProviderRequest { open_id_connect_provider_arn: arn };
+            connect(&connection)?.oidc_providers().delete_oidc_provider(request).await?.json()
+        }
+        OidcProviderCommand::SetKeys { arn, keys, connection } => {
+            let (keys, keys_url, authorities) = key_source(keys)?;
+            let request =
+                UpdateOidcProviderKeysRequest { open_id_connect_provider_arn: arn, keys, keys_url, authorities };
+            connect(&connection)?.oidc_providers().update_oidc_provider_keys(request).await?.json()
+        }
+        OidcProviderCommand::ReviewTokens { arn, api_server, credential_file, authorities, off: _, connection } => {
+            let request = UpdateOidcProviderTokenReviewRequest {
+                open_id_connect_provider_arn: arn,
+                server: api_server,
+                server_credential: credential_file.as_deref().map(read_token).transpose()?,
+                authorities: authorities.as_deref().map(read_certificates).transpose()?,
+            };
+            connect(&connection)?.oidc_providers().update_oidc_provider_token_review(request).await?.json()
+        }
+        OidcProviderCommand::AddClientId { arn, client_id, connection } => {
+            let request = AddClientIdToOidcProviderRequest { open_id_connect_provider_arn: arn, client_id };
+            connect(&connection)?.oidc_providers().add_client_id_to_oidc_provider(request).await?.json()
+        }
+        OidcProviderCommand::RemoveClientId { arn, client_id, connection } => {
+            let request = RemoveClientIdFromOidcProviderRequest { open_id_connect_provider_arn: arn, client_id };
+            connect(&connection)?.oidc_providers().remove_client_id_from_oidc_provider(request).await?.json()
+        }
+    })
+}
+
+type KeySource = (Option<String>, Option<String>, Option<String>);
+
+fn key_source(args: KeyArgs) -> anyhow::Result<KeySource> {
+    let keys = args.jwks.as_deref().map(read_jwks).transpose()?;
+    Ok((keys, args.jwks_url, args.authorities.as_deref().map(read_certificates).transpose()?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_picture_has_two_rows_of_modules_in_each_line() {
+        let code = QrCode::encode_text("otpauth://totp/Conclave:anna?secret=AAAA", QrCodeEcc::Low).unwrap();
+        let picture = picture(&code);
+        let side = usize::try_from(code.size()).unwrap() + 4;
+        assert_eq!(picture.lines().count(), side.div_ceil(2));
+        let first = picture.lines().nth(1).unwrap().replace("\x1b[30;107m", "").replace("\x1b[0m", "");
+        assert_eq!(first.chars().count(), side);
+        // The corner of every code.
+        assert!(first.starts_with("  █▀▀▀▀▀█ "), "{first:?}");
+    }
+}

@@ -1,0 +1,142 @@
+//! `conclave key shred-status`.
+
+use std::io::{self, Write};
+
+use anyhow::Context;
+use backups::BackupName;
+use client::backups::{DescribeBackupsRequest, ListBackupsRequest, ListBackupsResponse, ListedBackup};
+use client::{Client, Error, KeyRemains, NodeRemains, ShredStatus};
+use jiff::Timestamp;
+use serde_json::{Value, json};
+
+use crate::output::Output;
+
+const NO_BACKUPS: &str = "not configured";
+
+/// Prints what is left of a key.
+pub(crate) async fn print(client: &Client, status: &ShredStatus, output: Output) -> anyhow::Result<()> {
+    let backups = match scheduled_backups(client).await {
+        Ok(None) => NO_BACKUPS.to_owned(),
+        Ok(Some(ListBackupsResponse { backups, unlisted_versions })) => {
+            let listed = describe(&backups, status.destroyed_index);
+            match unlisted_versions {
+                Some(reason) => format!("unknown for old object versions, because {reason}; of the rest: {listed}"),
+                None => listed,
+            }
+        }
+        Err(error) => format!("unknown: {error}"),
+    };
+    let dates = [status.destroyed_ms, status.deletion_ms].map(|ms| ms.map(date).transpose());
+    let [destroyed, deletion] = dates;
+    let (destroyed, deletion) = (destroyed?, deletion?);
+    let nodes: Vec<Value> = status.nodes.iter().map(node_json).collect();
+    let json = json!({
+        "key_id": status.key_id,
+        "destroyed": destroyed,
+        "deletion_date": deletion,
+        "gone": status.gone,
+        "nodes": nodes,
+        "backups": backups,
+    });
+    output.print(&json, |out| {
+        match (&destroyed, &deletion) {
+            (Some(date), _) => writeln!(out, "{}: destroyed on {date}", status.key_id)?,
+            (None, Some(date)) => writeln!(out, "{}: there until {date}", status.key_id)?,
+            (None, None) => writeln!(out, "{}: there", status.key_id)?,
+        }
+        status.nodes.iter().try_for_each(|node| node_line(out, node))?;
+        writeln!(out, "backups: {backups}")?;
+        match status.gone {
+            Some(true) => writeln!(out, "no file of any node has its material"),
+            Some(false) => writeln!(out, "there are files that have its material"),
+            None => writeln!(out, "it is not known whether there are files that have its material"),
+        }
+    })
+}
+
+/// Lists the schedule's destination. Returns `None` without a schedule.
+async fn scheduled_backups(client: &Client) -> Result<Option<ListBackupsResponse>, Error> {
+    if client.backups().describe_backups(DescribeBackupsRequest {}).await?.schedule.is_none() {
+        return Ok(None);
+    }
+    Ok(Some(client.backups().list_backups(ListBackupsRequest {}).await?))
+}
+
+/// Counts the backups that may hold the key: those from before its destruction, and all unreadable files.
+fn describe(backups: &[ListedBackup], destroyed_index: Option<u64>) -> String {
+    let may_have_key = |backup: &&ListedBackup| {
+        // Nodes before 0.3 report only the name.
+        let from_name = || BackupName::parse(&backup.name).filter(|_| backup.error.is_none()).map(|name| name.index);
+        backup.log_index.or_else(from_name).zip(destroyed_index).is_none_or(|(index, destroyed)| index <= destroyed)
+    };
+    let unreadable =
+        |backup: &ListedBackup| Some(format!("; {} is unreadable: {}", backup.name, backup.error.as_ref()?));
+    let unreadable: String = backups.iter().filter_map(unreadable).collect();
+    match backups.iter().filter(may_have_key).count() {
+        0 => "none of the scheduled ones has it".to_owned(),
+        count => format!("{count} of the scheduled ones may have it{unreadable}"),
+    }
+}
+
+fn date(ms: u64) -> anyhow::Result<String> {
+    let ms = i64::try_from(ms).context("a date that is too late")?;
+    Ok(Timestamp::from_millisecond(ms)?.to_string())
+}
+
+fn node_json(node: &NodeRemains) -> Value {
+    match &node.result {
+        Ok(remains @ KeyRemains { log, checkpoints, snapshot, set_aside }) => json!({
+            "id": node.id,
+            "gone": is_none(remains),
+            "log": log,
+            "checkpoints": checkpoints,
+            "snapshot": snapshot,
+            "set_aside": set_aside,
+        }),
+        Err(why) => json!({ "id": node.id, "gone": null, "unknown": why }),
+    }
+}
+
+fn node_line(out: &mut dyn Write, NodeRemains { id, result }: &NodeRemains) -> io::Result<()> {
+    match result {
+        Ok(remains) if is_none(remains) => writeln!(out, "node {id}: nothing is left"),
+        Ok(KeyRemains { log, checkpoints, snapshot, set_aside }) => {
+            let places = [
+                (*log, "the log"),
+                (*checkpoints, "checkpoints"),
+                (*snapshot, "a snapshot that it receives"),
+                (*set_aside > 0, "directories that were set aside"),
+            ];
+            let places: Vec<&str> =
+                places.into_iter().filter_map(|(is_there, place)| is_there.then_some(place)).collect();
+            writeln!(out, "node {id}: it may be in {}", places.join(", "))
+        }
+        Err(why) => writeln!(out, "node {id}: unknown: {why}"),
+    }
+}
+
+const fn is_none(remains: &KeyRemains) -> bool {
+    !remains.log && !remains.checkpoints && !remains.snapshot && remains.set_aside == 0
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn renamed_and_unreadable_backups_may_have_the_key() {
+        const NEWER: &str = "conclave-7f0c1c9e-e1-i99.backup";
+        let listed = |name: &str, log_index, error: Option<&str>| {
+            let error = error.map(str::to_owned);
+            describe(&[ListedBackup { name: name.to_owned(), log_index, error, ..ListedBackup::default() }], Some(10))
+        };
+        for log_index in [Some(99), None] {
+            assert_eq!(listed(NEWER, log_index, None), "none of the scheduled ones has it");
+        }
+        for name in ["monday.backup", NEWER] {
+            assert_eq!(listed(name, Some(5), None), "1 of the scheduled ones may have it");
+        }
+        let expected = format!("1 of the scheduled ones may have it; {NEWER} is unreadable: Permission denied");
+        assert_eq!(listed(NEWER, None, Some("Permission denied")), expected);
+    }
+}

@@ -1,0 +1,111 @@
+//! The warning that `aws` acts as somebody else in the same shell.
+//!
+//! `conclave` goes by the client certificate, and `aws` by the access key. Both are asked for once a day, by the first
+//! command; a file remembers the answers, so other commands wait for nothing.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
+use std::time::Duration;
+
+use client::Client;
+use client::sessions::GetCallerIdentityRequest;
+use files::Access;
+use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
+
+use crate::commands::{block_on, connect_in};
+use crate::connection::aws::{AccessKey, Settings};
+use crate::connection::{Connection, Environment, saved_clusters};
+use crate::output::warn;
+
+/// Time for the two questions: the command itself waits for them.
+const PATIENCE: Duration = Duration::from_secs(1);
+/// Time for which the answers are believed.
+const BELIEVED: Duration = Duration::from_secs(24 * 60 * 60);
+
+/// The identities of a certificate and of an access key.
+#[derive(Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+struct Identities {
+    certificate: String,
+    access_key: String,
+}
+
+/// Warns once a command. Says nothing where it cannot be found out.
+pub(crate) fn warn_of(connection: &Connection) {
+    static ASKED: AtomicBool = AtomicBool::new(false);
+    if ASKED.swap(true, Ordering::Relaxed) {
+        return;
+    }
+    let environment = Environment::of_process();
+    let Some(access_key) = access_key_of_aws(connection, environment) else { return };
+    let file = file(connection, &access_key, environment);
+    let identities = file.as_deref().and_then(read).unwrap_or_else(|| {
+        // Two empty ones where there is no answer, so that the next command does not wait for it again.
+        let identities = ask(connection, &access_key).unwrap_or_default();
+        // Without the file the next command asks again.
+        let _in_vain = file.map(|file| keep(&file, &identities));
+        identities
+    });
+    match identities {
+        Identities { certificate, access_key } if certificate != access_key => {
+            let advice = match connection.details.cluster {
+                Some(_) => "",
+                None => "; `unset CONCLAVE_CERT CONCLAVE_KEY` for the access key here too",
+            };
+            warn(&format!(
+                "`conclave` goes by the client certificate, as {certificate}, and `aws` in this shell by the access key, as \
+                 {access_key}{advice}"
+            ));
+        }
+        _ => {}
+    }
+}
+
+/// The access key by which `aws` would ask the cluster that a caller with a certificate asks.
+fn access_key_of_aws(connection: &Connection, environment: Environment<'_>) -> Option<AccessKey> {
+    connection.cert.as_ref()?;
+    let settings = Settings::read(environment).ok()?;
+    let endpoint = settings.endpoint?;
+    let is_same = connection.endpoints.as_ref()?.split(',').any(|known| known.trim() == endpoint);
+    settings.access_key.filter(|_| is_same)
+}
+
+fn file(connection: &Connection, access_key: &AccessKey, environment: Environment<'_>) -> Option<PathBuf> {
+    let mut digest = Sha256::new();
+    for pem in [connection.ca.as_ref()?, connection.cert.as_ref()?] {
+        digest.update(fs::read(pem).ok()?);
+    }
+    digest.update(&access_key.id);
+    let name = hex::encode(digest.finalize());
+    Some(saved_clusters::directory(environment)?.join("identities").join(format!("{}.json", &name[..32])))
+}
+
+fn read(file: &Path) -> Option<Identities> {
+    let age = fs::metadata(file).ok()?.modified().ok()?.elapsed().ok()?;
+    serde_json::from_slice(&fs::read(file).ok()?).ok().filter(|_| age < BELIEVED)
+}
+
+fn keep(file: &Path, identities: &Identities) -> anyhow::Result<()> {
+    if let Some(directory) = file.parent() {
+        files::private_dir(directory)?;
+    }
+    files::replace(file, Access::Private, &serde_json::to_vec(identities)?)
+}
+
+fn ask(connection: &Connection, access_key: &AccessKey) -> Option<Identities> {
+    let signed = connection.signed_with(access_key.clone());
+    let asked = async {
+        let connect = |connection: &Connection| connect_in(None, connection, |builder| builder.deadline(PATIENCE));
+        let (by_certificate, by_key) = (connect(connection)?, connect(&signed)?);
+        let (certificate, access_key) = tokio::join!(arn(by_certificate), arn(by_key));
+        Ok(Identities { certificate: certificate?, access_key: access_key? })
+    };
+    // The thread of the command has a runtime already, which is in use.
+    thread::scope(|scope| scope.spawn(|| block_on(asked)).join().ok()?.ok())
+}
+
+async fn arn(client: Client) -> anyhow::Result<String> {
+    Ok(client.sessions().get_caller_identity(GetCallerIdentityRequest {}).await?.arn)
+}

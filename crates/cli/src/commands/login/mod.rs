@@ -1,0 +1,280 @@
+//! `conclave login`, `logout` and `whoami`: the clusters and the session that the commands of this user have.
+
+pub(crate) mod identity_mismatch;
+pub(crate) mod session;
+
+use std::path::{Path, PathBuf};
+
+use anyhow::Context;
+use client::sessions::{AssumeRoleRequest, GetCallerIdentityRequest, GetSessionTokenRequest};
+use serde::Deserialize;
+use serde_json::json;
+use types::report::Usage;
+
+use self::session::Session;
+use super::iam::sessions::args::LoginArgs;
+use super::iam::sessions::code;
+use super::{block_on, connect, connect_in, warn_of_dates, warn_of_unheeded};
+use crate::connection::saved_clusters::{self, Remembered};
+use crate::connection::{Connection, ConnectionOptions, Environment};
+use crate::output::{Output, note};
+
+/// The name of a role's session that was given none.
+const SESSION_NAME: &str = "conclave-cli";
+
+/// A profile of `config.toml`.
+#[derive(Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Profile {
+    role_arn: Option<String>,
+    role_session_name: Option<String>,
+    mfa_serial: Option<String>,
+    external_id: Option<String>,
+    duration_seconds: Option<i64>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Config {
+    #[serde(default)]
+    profile: std::collections::BTreeMap<String, Profile>,
+}
+
+/// Begins a session and keeps it. With `--cluster` it remembers the cluster, and begins a session only if it is asked
+/// for one or if nothing else would be left of an access key in the environment.
+pub(crate) fn login(args: LoginArgs, output: Output) -> anyhow::Result<()> {
+    let environment = Environment::of_process();
+    let wanted = Wanted::of(&args)?;
+    let Some(name) = args.connection.cluster.clone() else {
+        let connection = Connection::find(args.connection, environment);
+        warn_of_unheeded(&connection);
+        warn_of_dates(&connection);
+        let session = begin(wanted, &connection)?;
+        session.keep(&connection)?;
+        let text = format!("logged in until {}", session.expiration);
+        return output.print(&json!({ "Expiration": session.expiration }), |out| writeln!(out, "{text}"));
+    };
+
+    let connection = named(&name, args.connection, environment)?;
+    warn_of_dates(&connection);
+    let cluster = entry(&connection)?;
+    let session = match wanted.is_asked_for() || cluster.access_key_id.is_some() {
+        true => Some(begin(wanted, &connection)?),
+        false => None,
+    };
+    let caller = block_on(async {
+        let client = connect_in(session.as_ref(), &connection, |builder| builder)?;
+        Ok(client.sessions().get_caller_identity(GetCallerIdentityRequest {}).await?)
+    })?;
+    saved_clusters::keep(&name, &cluster, environment)?;
+    match &session {
+        Some(session) => session.keep(&connection)?,
+        None => drop(session::forget(&connection)?),
+    }
+    let until = session.map(|session| session.expiration.clone());
+    output.print(&json!({ "Cluster": name, "Arn": caller.arn, "Expiration": until }), |out| match &until {
+        Some(until) => writeln!(out, "{name}: logged in as {} until {until}", caller.arn),
+        None => writeln!(out, "{name}: logged in as {}", caller.arn),
+    })
+}
+
+/// The cluster that is to have the name: the one that the options and the environment describe, or else the one that
+/// has it already.
+///
+/// # Errors
+/// [`Usage`] where the environment alone would give the name to another cluster or caller.
+fn named(name: &str, options: ConnectionOptions, environment: Environment<'_>) -> anyhow::Result<Connection> {
+    let known = saved_clusters::look_up(name, environment).map_err(Usage)?;
+    let is_by_option = options.endpoints.is_some() || options.cert.is_some();
+    let given = Connection::given(ConnectionOptions { cluster: None, ..options.clone() }, environment);
+    let Some(known) = known else { return Ok(given.called(name)) };
+    if given.endpoints.is_none() {
+        return Ok(Connection::of_remembered(name, known, options, environment));
+    }
+    let new = entry(&given)?;
+    if !is_by_option && !known.is_same(&new) {
+        let text = format!(
+            "{name} is remembered already, as {known}, and the environment names {new}. `conclave logout --cluster {name}` \
+             forgets the first; where CONCLAVE_ENDPOINTS and AWS_ENDPOINT_URL are not set, the second does not count"
+        );
+        return Err(Usage(text).into());
+    }
+    Ok(given.called(name))
+}
+
+/// The file's content for a cluster, with paths that hold in every directory.
+fn entry(connection: &Connection) -> anyhow::Result<Remembered> {
+    let absolute = |path: &Path| std::path::absolute(path).context("the path of a file is none");
+    let optional = |path: &Option<PathBuf>| path.as_deref().map(absolute).transpose();
+    let (endpoints, ca) = connection.place()?;
+    connection.caller()?;
+    let access_key = connection.details.access_key.as_ref();
+    let aws_profile = access_key.and_then(|key| key.profile.clone());
+    Ok(Remembered {
+        endpoints: endpoints.to_owned(),
+        ca: absolute(ca)?,
+        cert: optional(&connection.cert)?,
+        key: optional(&connection.key)?,
+        access_key_id: access_key.filter(|_| aws_profile.is_none()).map(|key| key.id.clone()),
+        aws_profile,
+        region: connection.region.clone(),
+    })
+}
+
+/// The session that the options ask for.
+struct Wanted {
+    role_arn: Option<String>,
+    role_session_name: Option<String>,
+    external_id: Option<String>,
+    mfa_serial: Option<String>,
+    duration_seconds: Option<i64>,
+}
+
+impl Wanted {
+    fn of(args: &LoginArgs) -> anyhow::Result<Self> {
+        let profile = args.profile.as_deref().map(profile).transpose()?.unwrap_or_default();
+        let either = |given: &Option<String>, kept: Option<String>| given.clone().or(kept);
+        Ok(Self {
+            role_arn: either(&args.role_arn, profile.role_arn),
+            role_session_name: either(&args.role_session_name, profile.role_session_name),
+            external_id: either(&args.external_id, profile.external_id),
+            mfa_serial: either(&args.mfa_serial, profile.mfa_serial),
+            duration_seconds: args.duration_seconds.or(profile.duration_seconds),
+        })
+    }
+
+    const fn is_asked_for(&self) -> bool {
+        self.role_arn.is_some() || self.mfa_serial.is_some() || self.duration_seconds.is_some()
+    }
+}
+
+fn begin(wanted: Wanted, connection: &Connection) -> anyhow::Result<Session> {
+    let Wanted { role_arn, role_session_name, external_id, mfa_serial: serial_number, duration_seconds } = wanted;
+    let token_code = serial_number.as_ref().map(|serial| code(&format!("MFA code of {serial} (not shown): ")));
+    let token_code = token_code.transpose()?;
+    let begun = block_on(async {
+        let sessions = connect_in(None, connection, |builder| builder)?.sessions();
+        let credentials = match role_arn {
+            Some(role_arn) => {
+                let request = AssumeRoleRequest {
+                    role_arn,
+                    role_session_name: role_session_name.unwrap_or_else(|| SESSION_NAME.to_owned()),
+                    duration_seconds,
+                    external_id,
+                    serial_number,
+                    token_code,
+                    ..AssumeRoleRequest::default()
+                };
+                sessions.assume_role(request).await?.credentials
+            }
+            None => {
+                let request = GetSessionTokenRequest { duration_seconds, serial_number, token_code };
+                sessions.get_session_token(request).await?.credentials
+            }
+        };
+        credentials.context("the cluster has answered without credentials")
+    })?;
+    Session::begun(&begun)
+}
+
+/// Forgets the session, and the cluster if it is named. A copy of the session's credentials stays good: `conclave iam
+/// revoke-sessions` ends it.
+pub(crate) fn logout(options: ConnectionOptions, output: Output) -> anyhow::Result<()> {
+    let environment = Environment::of_process();
+    let named = options.cluster.clone();
+    if let Some(name) = &named {
+        saved_clusters::find(name, environment).map_err(Usage)?;
+    }
+    let had_session = session::forget(&Connection::find(options, environment))?;
+    let forgotten = match &named {
+        Some(name) => saved_clusters::forget(name, environment)?,
+        None => false,
+    };
+    let text = match &named {
+        Some(name) => format!("logged out, and {name} is forgotten"),
+        None if had_session => "logged out".to_owned(),
+        None => "there was no session".to_owned(),
+    };
+    output.print(&json!({ "LoggedOut": had_session || forgotten }), |out| writeln!(out, "{text}"))
+}
+
+/// Tells who commands are sent by, and where to.
+pub(crate) fn whoami(connection: &Connection, output: Output) -> anyhow::Result<()> {
+    let request = GetCallerIdentityRequest {};
+    let caller = block_on(async { Ok(connect(connection)?.sessions().get_caller_identity(request).await?) })?;
+    let until = Session::kept(connection)?.map(|session| session.expiration.clone());
+    let (endpoints, _) = connection.place()?;
+    let mut answer = json!({
+        "UserId": caller.user_id,
+        "Account": caller.account,
+        "Arn": caller.arn,
+        "Cluster": connection.details.cluster,
+        "Region": connection.region,
+        "Endpoints": endpoints.split(',').collect::<Vec<_>>(),
+    });
+    if let Some(until) = &until {
+        answer["Expiration"] = json!(until);
+    }
+    output.print(&answer, |out| match &until {
+        Some(until) => writeln!(out, "{} until {until}", caller.arn),
+        None => writeln!(out, "{}", caller.arn),
+    })?;
+    // Scripts take the whole output for the ARN.
+    if output != Output::Json {
+        let region = connection.region.as_deref().unwrap_or("the first region");
+        let cluster = connection.details.cluster.as_deref().unwrap_or("the cluster");
+        note(&format!("in {region} of {cluster} at {endpoints}"));
+    }
+    Ok(())
+}
+
+fn profile(name: &str) -> anyhow::Result<Profile> {
+    let directory = saved_clusters::directory(Environment::of_process());
+    let path = directory.context("there is no configuration directory: set HOME or XDG_CONFIG_HOME")?;
+    let path = path.join("config.toml");
+    let mut config: Config = files::parse_toml(&files::read_text(&path)?)
+        .map_err(|error| Usage(format!("{} cannot be read: {error}", path.display())))?;
+    let profile = config.profile.remove(name);
+    profile.ok_or_else(|| Usage(format!("{} has no [profile.{name}]", path.display())).into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn profiles_name_what_login_asks_for_and_nothing_else() {
+        let config: Config = toml::from_str(
+            "[profile.prod]\nrole_arn = \"arn:aws:iam::123456789012:role/admin\"\n\
+             mfa_serial = \"arn:aws:iam::123456789012:mfa/anna\"\nduration_seconds = 3600\n[profile.dev]\n",
+        )
+        .unwrap();
+        assert_eq!(config.profile["prod"].duration_seconds, Some(3_600));
+        assert!(config.profile["dev"].role_arn.is_none());
+        assert!(toml::from_str::<Config>("[profile.prod]\nrole = \"x\"\n").is_err());
+    }
+
+    #[test]
+    fn a_name_does_not_move_to_another_cluster_unasked() {
+        let variables = [("CONCLAVE_ENDPOINTS", "dev:1"), ("CONCLAVE_CA", "ca"), ("CONCLAVE_CERT", "cert")];
+        let home = crate::connection::tests::Home::new(&variables);
+        home.with(|environment| {
+            let options = |endpoints: Option<&str>| ConnectionOptions {
+                endpoints: endpoints.map(str::to_owned),
+                key: Some("key".into()),
+                ..ConnectionOptions::default()
+            };
+            let first = entry(&named("prod", options(Some("prod:1")), environment).unwrap()).unwrap();
+            assert!(first.ca.is_absolute() && first.access_key_id.is_none());
+            saved_clusters::keep("prod", &first, environment).unwrap();
+
+            let why = named("prod", options(None), environment).unwrap_err().to_string();
+            assert!(why.contains("logout --cluster prod"), "{why}");
+            let other = ConnectionOptions { cert: Some("other".into()), ..options(None) };
+            assert!(named("prod", other, environment).is_ok());
+            let moved = named("prod", options(Some("prod:2")), environment).unwrap();
+            assert_eq!(moved.endpoints.as_deref(), Some("prod:2"));
+            assert_eq!(named("dev", options(None), environment).unwrap().endpoints.as_deref(), Some("dev:1"));
+        });
+    }
+}

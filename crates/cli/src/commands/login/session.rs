@@ -1,0 +1,125 @@
+//! The session that the commands of this user have until it ends.
+//!
+//! The session is kept in a file of mode 0600, by the authority of the cluster and the certificate or access key that
+//! it was begun with. A session of a certificate is good for nothing here with another one; with the AWS API its
+//! credentials are whole.
+
+use std::fs;
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+use anyhow::Context;
+use client::sessions::Credentials;
+use files::Access;
+use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
+use types::report::Usage;
+use zeroize::{Zeroize, Zeroizing};
+
+use crate::commands::secret::date;
+use crate::connection::{Connection, Environment, saved_clusters};
+
+/// The file that a session is kept in. It has the form that the AWS CLI takes from a `credential_process`.
+#[derive(Deserialize, Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct Session {
+    version: u32,
+    pub(crate) access_key_id: String,
+    pub(crate) secret_access_key: String,
+    pub(crate) session_token: String,
+    pub(crate) expiration: String,
+}
+
+impl Drop for Session {
+    fn drop(&mut self) {
+        self.secret_access_key.zeroize();
+        self.session_token.zeroize();
+    }
+}
+
+impl Session {
+    /// Takes the credentials that the cluster has given.
+    pub(crate) fn begun(credentials: &Credentials) -> anyhow::Result<Self> {
+        let expiration = credentials.expiration.and_then(|at| SystemTime::try_from(at).ok());
+        let expiration = expiration.context("the credentials have no end")?;
+        Ok(Self {
+            version: 1,
+            access_key_id: credentials.access_key_id.clone(),
+            secret_access_key: credentials.secret_access_key.clone(),
+            session_token: credentials.session_token.clone(),
+            expiration: date(expiration),
+        })
+    }
+
+    /// The session that the user has logged in to, if there is one.
+    ///
+    /// # Errors
+    /// [`Usage`] for one that has ended: to go on without it would be another caller than the one who has logged in.
+    pub(crate) fn of(connection: &Connection) -> anyhow::Result<Option<Self>> {
+        let Some(session) = Self::kept(connection)? else { return Ok(None) };
+        if session.expiration.parse::<jiff::Timestamp>().is_ok_and(|end| end <= jiff::Timestamp::now()) {
+            let text = format!(
+                "the session has ended at {}: `conclave login` begins another, `conclave logout` forgets it",
+                session.expiration
+            );
+            return Err(Usage(text).into());
+        }
+        Ok(Some(session))
+    }
+
+    /// The remembered session, even if it has ended.
+    pub(crate) fn kept(connection: &Connection) -> anyhow::Result<Option<Self>> {
+        place(connection).map(|path| read(&path)).transpose().map(Option::flatten)
+    }
+
+    pub(crate) fn keep(&self, connection: &Connection) -> anyhow::Result<()> {
+        let path = place(connection).context("there is no configuration directory: set HOME or XDG_CONFIG_HOME")?;
+        if let Some(directory) = path.parent() {
+            files::private_dir(directory)?;
+        }
+        files::replace(&path, Access::Private, &Zeroizing::new(serde_json::to_vec_pretty(self)?))
+    }
+}
+
+/// Forgets the session. Returns whether there was one.
+pub(crate) fn forget(connection: &Connection) -> anyhow::Result<bool> {
+    let path = place(connection).filter(|path| path.exists());
+    if let Some(path) = &path {
+        files::remove(path)?;
+    }
+    Ok(path.is_some())
+}
+
+/// The error for a cluster that is remembered with an access key, of which no session is left.
+pub(crate) fn none(connection: &Connection) -> Usage {
+    let name = connection.details.cluster.as_deref().unwrap_or("NAME");
+    Usage(format!(
+        "there is no session: begin one with the access key in the environment, by `conclave login --cluster {name}`"
+    ))
+}
+
+fn read(path: &Path) -> anyhow::Result<Option<Session>> {
+    let text = match fs::read(path) {
+        Ok(text) => Zeroizing::new(text),
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+        Err(error) => return Err(error).with_context(|| format!("cannot read {}", path.display())),
+    };
+    files::must_be_private(path)?;
+    let session = serde_json::from_slice(&text);
+    session.map(Some).with_context(|| format!("{} holds no session: `conclave logout` removes it", path.display()))
+}
+
+/// The file of this caller's session with this cluster; `None` if there is no configuration directory, or no caller.
+fn place(connection: &Connection) -> Option<PathBuf> {
+    let directory = saved_clusters::directory(Environment::of_process())?;
+    let mut digest = Sha256::new();
+    digest.update(fs::read(connection.ca.as_ref()?).ok()?);
+    match (&connection.cert, &connection.details.access_key) {
+        (Some(cert), _) => digest.update(fs::read(cert).ok()?),
+        (None, Some(access_key)) => digest.update(&access_key.id),
+        (None, None) => return None,
+    }
+    let name = hex::encode(digest.finalize());
+    Some(directory.join("sessions").join(format!("{}.json", &name[..32])))
+}

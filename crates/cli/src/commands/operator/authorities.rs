@@ -1,0 +1,241 @@
+//! The authorities of nodes and of client ports, as the operator's directory has them to issue new nodes by.
+//!
+//! The next authority lies beside the present one until the cluster has taken it. So a change that was cut off goes on
+//! with the same one.
+
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+use files::validity::date;
+use files::{Access, read_text};
+use net::pki::{self, CertificateAuthority, PkiError};
+use state::AuthorityRole;
+use types::report::Usage;
+
+use super::OperatorDir;
+use super::issue_node::authority;
+use crate::input;
+
+/// Name of the authority that signs the certificates of client ports.
+pub(super) const SERVER_CA: &str = "conclave server CA";
+/// Name of the authority that signs the certificates of nodes.
+pub(super) const NODE_CA: &str = "conclave node CA";
+
+/// The authorities in an operator's directory.
+#[derive(Debug)]
+pub(crate) struct Authorities(OperatorDir);
+
+impl Authorities {
+    /// The authorities of `dir`, or of the directory that the authority lies in by which the cluster is known.
+    ///
+    /// # Errors
+    /// [`Usage`] if that is no operator's directory.
+    pub(crate) fn find(dir: Option<PathBuf>, ca: Option<&Path>) -> Result<Self, Usage> {
+        let dir = dir.or_else(|| Some(ca?.parent()?.to_owned()));
+        let operator = dir.map(OperatorDir).filter(|operator| operator.cluster().exists());
+        let none = || Usage("--dir: the directory that `conclave operator init` has made for this cluster".to_owned());
+        operator.map(Self).ok_or_else(none)
+    }
+
+    /// The authority that the directory issues nodes by. One for client ports is made where there is none yet.
+    ///
+    /// # Errors
+    /// A file that cannot be read or written.
+    pub(crate) fn present(&self, role: AuthorityRole) -> anyhow::Result<CertificateAuthority> {
+        let [certificate, key] = self.files(role);
+        if role == AuthorityRole::Server && !key.exists() {
+            return self.next(role, SystemTime::now());
+        }
+        authority(&certificate, &key)
+    }
+
+    /// Checks that the directory has the CA that the cluster uses, given in PEM. If an interrupted import or rotation
+    /// left that CA pending, installs it and returns true.
+    ///
+    /// # Errors
+    /// Names both CAs if they differ.
+    pub(crate) fn reconcile(&self, role: AuthorityRole, of_cluster: &str) -> anyhow::Result<bool> {
+        let [certificate, key] = self.files(role);
+        let pending = next_to(&certificate);
+        if pending.exists() && pki::have_one_key(&input::read_certificates(&pending)?, of_cluster) {
+            self.settle(role, &authority(&pending, &next_to(&key))?)?;
+            return Ok(true);
+        }
+        let own = certificate.exists().then(|| input::read_certificates(&certificate)).transpose()?;
+        if own.as_ref().is_some_and(|own| pki::have_one_key(own, of_cluster)) {
+            return Ok(false);
+        }
+        let own = own.map_or_else(|| "does not exist".to_owned(), |own| format!("is {}", pki::describe(&own)));
+        let (name, dir) = (role.name(), self.0.0.display());
+        anyhow::bail!(
+            "the cluster already has the {name} CA {}, and {} {own}. Use the operator directory that has the cluster's \
+             CA, or give both a new one with `conclave cluster authority rotate {name} --dir {dir}`. Nothing was changed",
+            pki::describe(of_cluster),
+            certificate.display(),
+        )
+    }
+
+    /// The authority that is to follow. It takes its place with [`Self::settle`].
+    ///
+    /// # Errors
+    /// A file that cannot be read or written.
+    pub(crate) fn next(&self, role: AuthorityRole, now: SystemTime) -> anyhow::Result<CertificateAuthority> {
+        let [certificate, key] = self.files(role).map(|file| next_to(&file));
+        if certificate.exists() {
+            return authority(&certificate, &key);
+        }
+        let made = self.make(role, now)?;
+        let (certificate_pem, key_pem) = made.to_pem();
+        files::replace(&key, Access::Private, key_pem.expose_secret().as_bytes())?;
+        files::replace(&certificate, Access::Public, certificate_pem.as_bytes())?;
+        Ok(made)
+    }
+
+    fn make(&self, role: AuthorityRole, now: SystemTime) -> anyhow::Result<CertificateAuthority> {
+        let name = |kind: &str| format!("{kind} {}", date(now));
+        if role == AuthorityRole::Node {
+            return Ok(CertificateAuthority::create(&name(NODE_CA), now)?);
+        }
+        let create = || CertificateAuthority::create_for_servers(&name(SERVER_CA), now);
+        let clients = authority(&self.0.client_ca(), &self.0.client_ca_key())?;
+        match create()?.vouched_by(&clients, now) {
+            Err(PkiError::NoVoucher) => Ok(create()?),
+            vouched => Ok(vouched?),
+        }
+    }
+
+    /// Has the directory issue nodes by an authority that the cluster has taken from it.
+    ///
+    /// # Errors
+    /// A file that cannot be read or written.
+    pub(crate) fn settle(&self, role: AuthorityRole, taken: &CertificateAuthority) -> anyhow::Result<()> {
+        let [certificate, key] = self.files(role);
+        if next_to(&certificate).exists() {
+            let (certificate_pem, key_pem) = taken.to_pem();
+            files::replace(&key, Access::Private, key_pem.expose_secret().as_bytes())?;
+            files::replace(&certificate, Access::Public, certificate_pem.as_bytes())?;
+            files::remove(&next_to(&certificate))?;
+            files::remove(&next_to(&key))?;
+        }
+        if role == AuthorityRole::Server { self.have_clients_know(taken.to_pem().0) } else { Ok(()) }
+    }
+
+    /// Puts an authority of client ports into `client-ca.pem` that the authority of clients cannot vouch for.
+    fn have_clients_know(&self, server_ca: &str) -> anyhow::Result<()> {
+        let known = read_text(&self.0.client_ca())?;
+        let is_known = |authority: &String| pki::is_signed_by(authority, &known);
+        if pki::certificates(server_ca)?.iter().any(is_known) {
+            return Ok(());
+        }
+        // Other TLS libraries lose a certificate that starts on the last line of the previous one.
+        let bundle = format!("{}\n{server_ca}", known.trim_end());
+        files::replace(&self.0.client_ca(), Access::Public, bundle.as_bytes())
+    }
+
+    /// Takes a former authority of client ports out of `client-ca.pem`, if it is there.
+    ///
+    /// # Errors
+    /// When the file cannot be read or written.
+    pub(crate) fn forget(&self, former: &str) -> anyhow::Result<()> {
+        let known = pki::certificates(&input::read_certificates(&self.0.client_ca())?)?;
+        let left: Vec<&str> =
+            known.iter().filter(|known| !pki::have_one_key(known, former)).map(String::as_str).collect();
+        if left.is_empty() || left.len() == known.len() {
+            return Ok(());
+        }
+        files::replace(&self.0.client_ca(), Access::Public, left.concat().as_bytes())
+    }
+
+    /// Rewrites `client-ca.pem` so that it trusts `server_ca` directly, and none of the server CAs that the client CA
+    /// has cross-signed. Later server CAs are not cross-signed. Returns the path of the file.
+    ///
+    /// # Errors
+    /// A file that cannot be read or written.
+    pub(crate) fn trust_only(&self, server_ca: &str) -> anyhow::Result<PathBuf> {
+        let path = self.0.client_ca();
+        let mut bundle = pki::certificates(&input::read_certificates(&path)?)?;
+        if pki::may_sign_authorities(&bundle[0])? {
+            bundle[0] = authority(&path, &self.0.client_ca_key())?.restricted_to_clients()?;
+            bundle.retain(|known| !pki::have_one_key(known, server_ca));
+            bundle.push(pki::certificates(server_ca)?.swap_remove(0));
+            files::replace(&path, Access::Public, bundle.concat().as_bytes())?;
+        }
+        Ok(path)
+    }
+
+    /// The files of the certificate and of the key.
+    fn files(&self, role: AuthorityRole) -> [PathBuf; 2] {
+        match role {
+            AuthorityRole::Node => [self.0.node_ca(), self.0.node_ca_key()],
+            AuthorityRole::Server => [self.0.server_ca(), self.0.server_ca_key()],
+        }
+    }
+}
+
+/// The file of an authority that the cluster may not have taken yet.
+fn next_to(file: &Path) -> PathBuf {
+    let mut name = file.as_os_str().to_owned();
+    name.push(".next");
+    name.into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::commands::operator::issue_node::tests::operator;
+
+    fn text(authority: &CertificateAuthority) -> String {
+        authority.to_pem().0.to_owned()
+    }
+
+    #[test]
+    fn the_next_authority_stays_the_same_until_the_cluster_has_taken_it() {
+        let temp = tempfile::tempdir().unwrap();
+        let operator = operator(temp.path());
+        let authorities = Authorities::find(None, Some(&operator.client_ca())).unwrap();
+        let clients = read_text(&operator.client_ca()).unwrap();
+        for role in [AuthorityRole::Node, AuthorityRole::Server] {
+            let present = text(&authorities.present(role).unwrap());
+            let next = authorities.next(role, SystemTime::now()).unwrap();
+            assert_eq!(text(&authorities.next(role, SystemTime::now()).unwrap()), text(&next));
+            assert_eq!(text(&authorities.present(role).unwrap()), present);
+            authorities.settle(role, &next).unwrap();
+            assert_eq!(text(&authorities.present(role).unwrap()), text(&next));
+            assert_ne!(text(&authorities.next(role, SystemTime::now()).unwrap()), text(&next));
+        }
+        assert_eq!(read_text(&operator.client_ca()).unwrap(), clients, "the authority of clients vouches for it");
+        assert!(Authorities::find(None, Some(&temp.path().join("ca.pem"))).is_err());
+    }
+
+    #[test]
+    fn clients_are_told_of_an_authority_that_nobody_vouches_for_and_forget_it() {
+        let temp = tempfile::tempdir().unwrap();
+        let operator = operator(temp.path());
+        let authorities = Authorities::find(Some(operator.0.clone()), None).unwrap();
+        let before = read_text(&operator.client_ca()).unwrap();
+        let alone = CertificateAuthority::create(SERVER_CA, SystemTime::now()).unwrap();
+        for _ in 0..2 {
+            authorities.settle(AuthorityRole::Server, &alone).unwrap();
+            assert_eq!(read_text(&operator.client_ca()).unwrap(), format!("{before}{}", text(&alone)));
+        }
+        authorities.forget(&text(&alone)).unwrap();
+        authorities.forget(&before).unwrap();
+        assert_eq!(read_text(&operator.client_ca()).unwrap(), before);
+    }
+
+    #[test]
+    fn directory_is_compared_with_the_ca_of_the_cluster() {
+        let temp = tempfile::tempdir().unwrap();
+        let authorities = Authorities::find(Some(operator(temp.path()).0), None).unwrap();
+        let role = AuthorityRole::Node;
+        let first = text(&authorities.present(role).unwrap());
+        assert!(!authorities.reconcile(role, &first).unwrap());
+
+        let pending = text(&authorities.next(role, SystemTime::now()).unwrap());
+        assert!(authorities.reconcile(role, &pending).unwrap());
+        let error = authorities.reconcile(role, &first).unwrap_err().to_string();
+        for part in [pki::describe(&first), pki::describe(&pending), "authority rotate node".to_owned()] {
+            assert!(error.contains(&part), "{error}");
+        }
+    }
+}

@@ -1,0 +1,175 @@
+//! Files that a shell sources, so that the `conclave` command and the AWS tools find a cluster.
+//!
+//! `operator/env` is written by `init`. It knows more nodes with each `issue-node`, and fewer with each `cluster
+//! remove-node` that is given with the directory at hand.
+
+use std::path::Path;
+
+use files::Access;
+use types::AccessKeyId;
+use types::shell::{path_text, quoted};
+use zeroize::Zeroizing;
+
+use super::{Credentials, OperatorDir};
+
+const ACCESS_KEY_ID: &str = "AWS_ACCESS_KEY_ID";
+const SECRET_ACCESS_KEY: &str = "AWS_SECRET_ACCESS_KEY";
+const AWS_ENDPOINT_URL: &str = "AWS_ENDPOINT_URL";
+const CONCLAVE_ENDPOINTS: &str = "CONCLAVE_ENDPOINTS";
+
+/// Lines that find the files beside `env` where the directory was moved or copied. Only bash and zsh know which file
+/// they read; other shells go by the paths above.
+const HERE: &str = r#"
+# The same files, where this directory lies now: bash and zsh know it, other shells go by the paths above.
+_conclave=
+if [ -n "${BASH_VERSION-}" ]; then _conclave=${BASH_SOURCE-}
+elif [ -n "${ZSH_VERSION-}" ]; then eval '_conclave=${(%):-%x}'; fi
+if [ -n "$_conclave" ] && _conclave=$(CDPATH= cd -- "$(dirname -- "$_conclave")" > /dev/null && pwd) &&
+    [ -f "$_conclave/client-ca.pem" ]; then
+  AWS_CA_BUNDLE=$_conclave/client-ca.pem
+  NODE_EXTRA_CA_CERTS=$_conclave/client-ca.pem
+  CONCLAVE_CA=$_conclave/client-ca.pem
+  CONCLAVE_CERT=$_conclave/root.pem
+  CONCLAVE_KEY=$_conclave/root.key
+fi
+unset _conclave
+"#;
+
+/// Writes the operator's `env` anew, for the nodes that were issued until now and not removed.
+///
+/// `credentials` are those of a new cluster; later the ones in the file stay. So does an address for the AWS tools that
+/// is none of a node, such as that of a load balancer.
+pub(super) fn write(operator: &OperatorDir, credentials: Option<&Credentials>) -> anyhow::Result<()> {
+    let (cluster, _) = operator.read_cluster()?;
+    let operator = OperatorDir(std::path::absolute(&operator.0)?);
+    let old = Zeroizing::new(std::fs::read_to_string(operator.env()).unwrap_or_default());
+    let mut text = match credentials {
+        Some(credentials) => key_lines(credentials),
+        None => read_key(&old).as_ref().map(key_lines).unwrap_or_default(),
+    };
+    let endpoints = super::issue_node::issued_addresses(&operator)?;
+    let ca = path_text(&operator.client_ca());
+    let region = cluster.regions.first().map_or("us-east-1", String::as_str);
+    let mut export = |name: &str, value: &str| push_line(&mut text, name, value);
+    export("AWS_REGION", region);
+    export("AWS_DEFAULT_REGION", region);
+    export("AWS_CA_BUNDLE", &ca);
+    export("NODE_EXTRA_CA_CERTS", &ca);
+    export("AWS_EC2_METADATA_DISABLED", "true");
+    if let Some(first) = endpoints.first() {
+        export(AWS_ENDPOINT_URL, chosen_url(&old).unwrap_or(&url(first)));
+        export(CONCLAVE_ENDPOINTS, &endpoints.join(","));
+    }
+    export("CONCLAVE_CA", &ca);
+    export("CONCLAVE_CERT", &path_text(&operator.root_certificate()));
+    export("CONCLAVE_KEY", &path_text(&operator.root_key()));
+    if endpoints.len() > 1 {
+        text.push_str("\n# AWS's tools take one address. While its node is down, choose another:\n");
+        endpoints
+            .iter()
+            .skip(1)
+            .for_each(|other| text.push_str(&format!("# export {AWS_ENDPOINT_URL}={}\n", url(other))));
+    }
+    text.push_str(HERE);
+    files::replace(&operator.env(), Access::Private, text.as_bytes())
+}
+
+fn url(address: &str) -> String {
+    format!("https://{address}")
+}
+
+/// The address for the AWS tools that an operator has put into the file.
+fn chosen_url(text: &str) -> Option<&str> {
+    let nodes = value(text, CONCLAVE_ENDPOINTS)?;
+    value(text, AWS_ENDPOINT_URL).filter(|chosen| nodes.split(',').all(|node| url(node) != *chosen))
+}
+
+/// The value of a variable that is not written with a quote in it.
+fn value<'a>(text: &'a str, name: &str) -> Option<&'a str> {
+    let line = text.lines().find_map(|line| line.strip_prefix("export ")?.strip_prefix(name)?.strip_prefix('='))?;
+    Some(line.trim_matches('\''))
+}
+
+/// The access key in a file that [`key_lines`] has begun.
+pub fn read_key(text: &str) -> Option<Credentials> {
+    Some(Credentials {
+        access_key_id: AccessKeyId::parse(value(text, ACCESS_KEY_ID)?)?,
+        secret_access_key: Zeroizing::new(value(text, SECRET_ACCESS_KEY)?.to_owned()),
+    })
+}
+
+pub fn key_lines(credentials: &Credentials) -> Zeroizing<String> {
+    let mut text = Zeroizing::new(String::new());
+    push_line(&mut text, ACCESS_KEY_ID, credentials.access_key_id.as_str());
+    push_line(&mut text, SECRET_ACCESS_KEY, &credentials.secret_access_key);
+    text
+}
+
+pub fn push_line(text: &mut String, name: &str, value: &str) {
+    for part in ["export ", name, "=", &quoted(value), "\n"] {
+        text.push_str(part);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::PathBuf;
+    use std::process::Command;
+
+    use types::NodeId;
+
+    use super::*;
+    use crate::commands::operator::issue_node::tests::{operator, options};
+    use crate::commands::operator::{issue_node, take_out};
+
+    /// The variable as a shell has it that has read the file.
+    fn sourced(shell: &str, env: &Path, name: &str) -> String {
+        let script = format!(". \"$0\" && printf %s \"${name}\"");
+        let output = Command::new(shell).args(["-euc", &script]).arg(env).env_clear().output().unwrap();
+        assert!(output.status.success(), "{shell}: {}", String::from_utf8_lossy(&output.stderr));
+        String::from_utf8(output.stdout).unwrap()
+    }
+
+    #[test]
+    fn the_file_leads_to_the_nodes_that_are_left_wherever_it_lies() {
+        let temp = tempfile::Builder::new().prefix("an operator's ").tempdir().unwrap();
+        let operator = operator(temp.path());
+        for id in 1..=3 {
+            let mut options = options(id, "/d");
+            options.addresses.client_advertise = format!("n{id}:7400");
+            issue_node(&operator, &temp.path().join(id.to_string()), &options).unwrap();
+        }
+        write(&operator, None).unwrap();
+        for shell in ["sh", "bash"] {
+            let ca = sourced(shell, &operator.env(), "CONCLAVE_CA");
+            assert_eq!(PathBuf::from(ca), operator.client_ca(), "{shell}");
+            assert_eq!(sourced(shell, &operator.env(), CONCLAVE_ENDPOINTS), "n1:7400,n2:7400,n3:7400");
+            assert_eq!(sourced(shell, &operator.env(), AWS_ENDPOINT_URL), "https://n1:7400");
+        }
+        assert_eq!(take_out(&operator.client_ca(), NodeId(1)).unwrap(), Some(operator.env()));
+        assert_eq!(sourced("sh", &operator.env(), CONCLAVE_ENDPOINTS), "n2:7400,n3:7400");
+        assert_eq!(sourced("sh", &operator.env(), AWS_ENDPOINT_URL), "https://n2:7400");
+
+        // The address of a load balancer stays.
+        let text = files::read_text(&operator.env()).unwrap();
+        let text = text.replace("AWS_ENDPOINT_URL=https://n2:7400", "AWS_ENDPOINT_URL=https://all:443");
+        std::fs::write(operator.env(), text).unwrap();
+        assert_eq!(take_out(&operator.client_ca(), NodeId(3)).unwrap(), Some(operator.env()));
+        assert_eq!(sourced("sh", &operator.env(), AWS_ENDPOINT_URL), "https://all:443");
+
+        let moved = OperatorDir(temp.path().join("moved"));
+        std::fs::rename(&operator.0, &moved.0).unwrap();
+        for (name, path) in [("CONCLAVE_CA", moved.client_ca()), ("CONCLAVE_KEY", moved.root_key())] {
+            assert_eq!(PathBuf::from(sourced("bash", &moved.env(), name)), path);
+        }
+        // Another cluster's files, or none, are left alone.
+        assert_eq!(take_out(&temp.path().join("client-ca.pem"), NodeId(2)).unwrap(), None);
+    }
+
+    #[test]
+    fn values_survive_a_shell() {
+        assert_eq!(quoted("https://127.0.0.1:7400"), "https://127.0.0.1:7400");
+        assert_eq!(quoted("a b"), "'a b'");
+        assert_eq!(quoted("it's"), "'it'\\''s'");
+    }
+}

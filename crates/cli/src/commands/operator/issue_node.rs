@@ -1,0 +1,623 @@
+//! `operator issue-node`: the directory that goes to a node's machine.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Write;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+use anyhow::Context;
+use files::{Access, read_text};
+use key_service::Keyring;
+use key_service::pkcs11::Token;
+use net::ClientIdentity;
+use net::pki::{CertificateAuthority, Issued as IssuedCertificate};
+use serde::{Deserialize, Serialize};
+use types::bootstrap::AUTHORITIES_FILE;
+use types::report::Usage;
+use types::{AccountId, ClusterId, NodeId};
+
+use super::{OperatorDir, bracketed, discard, must_be_empty};
+use crate::input;
+
+/// The file of a node's directory that the PIN of its token goes into.
+const PIN_FILE: &str = "token.pin";
+/// Bytes of a segment of the log where nodes share a machine.
+const SHARED_SEGMENT_BYTES: u64 = 4 << 20;
+
+/// The addresses at which a node listens and is reached.
+#[derive(Clone, Debug)]
+pub struct NodeAddresses {
+    pub client_listen: SocketAddr,
+    pub client_advertise: String,
+    pub peer_listen: SocketAddr,
+    pub peer_advertise: String,
+}
+
+/// The share that the node takes of its machine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Tuning {
+    /// Alone on its machine.
+    Default,
+    /// With the other nodes of its cluster: one thread for requests, and a log in short segments, because each segment
+    /// is written in full before it is used.
+    Shared,
+}
+
+/// The options of a node.
+#[derive(Clone, Debug)]
+pub struct NodeOptions {
+    pub id: NodeId,
+    /// Names and addresses in the certificates.
+    pub hosts: Vec<String>,
+    pub addresses: NodeAddresses,
+    /// True if the node starts the cluster.
+    pub first: bool,
+    /// The path that the directory will have on the node's machine.
+    pub install_dir: PathBuf,
+    /// The path that the content of `data` will have there.
+    pub data_dir: PathBuf,
+    pub tuning: Tuning,
+    /// True if peers may unseal the node, and the node its peers.
+    pub peer_unseal: bool,
+}
+
+/// The result.
+#[derive(Clone, Debug)]
+pub struct Issued {
+    /// The node's configuration, where it was made.
+    pub config: PathBuf,
+    /// The path at which the node's machine needs the PIN of its token, if it has one.
+    pub pin_file: Option<PathBuf>,
+}
+
+/// The record of a node in the operator's directory.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct Remembered {
+    hosts: Vec<String>,
+    /// Time when the id was given, or removed without ever having been given.
+    at: String,
+    /// `host:port` of its client port; older records lack it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    client_address: Option<String>,
+    /// True for a node that was taken out of the cluster.
+    #[serde(default)]
+    removed: bool,
+}
+
+/// A token as the operator's directory remembers it. Its PIN is not there.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct IssuedToken {
+    module: PathBuf,
+    token: String,
+    key: String,
+    environment: BTreeMap<String, String>,
+}
+
+impl IssuedToken {
+    pub(crate) fn of(token: &Token) -> Self {
+        Self {
+            module: token.module.clone(),
+            token: token.token.clone(),
+            key: token.key.clone(),
+            environment: token.environment.clone(),
+        }
+    }
+
+    fn read(operator: &OperatorDir) -> anyhow::Result<Option<Self>> {
+        if !operator.token().exists() {
+            return Ok(None);
+        }
+        Ok(Some(serde_json::from_str(&read_text(&operator.token())?)?))
+    }
+}
+
+/// Makes a node's directory.
+///
+/// # Errors
+/// A directory that is not empty or cannot be written, an operator's directory that cannot be read, a second first
+/// node, or an id that was given before.
+pub fn issue_node(operator: &OperatorDir, out: &Path, options: &NodeOptions) -> anyhow::Result<Issued> {
+    must_be_empty(out)?;
+    let (cluster_file, cluster) = operator.read_cluster()?;
+    let beginnings = if options.first { read_beginnings(operator)? } else { Vec::new() };
+    let certificates = Certificates::issue(operator, cluster, options.id, &options.hosts)?;
+    remember(operator, options)?;
+    let was_there = out.exists();
+    let made =
+        make_node(operator, out, options, (&cluster_file, &certificates, beginnings.as_slice())).inspect_err(|_| {
+            // No machine has the files, so the id is free again. The first failure is the one to report.
+            discard(out, was_there);
+            let _kept = files::remove(&operator.issued().join(options.id.to_string()));
+        })?;
+    // The files start one cluster, once.
+    beginnings.iter().try_for_each(|(name, _)| files::remove(&operator.0.join(name)))?;
+    Ok(made)
+}
+
+fn make_node(
+    operator: &OperatorDir,
+    out: &Path,
+    options: &NodeOptions,
+    (cluster_file, certificates, beginnings): (&super::ClusterFile, &Certificates, &[Beginning]),
+) -> anyhow::Result<Issued> {
+    let data = out.join("data");
+    for dir in [out, &data] {
+        files::private_dir(dir)?;
+    }
+    certificates.write(&out.join("tls"))?;
+    Keyring::load(&operator.keyring())?.store(&data.join("keyring"))?;
+    if operator.keyfile().exists() {
+        let keyfile = zeroize::Zeroizing::new(std::fs::read(operator.keyfile())?);
+        files::create(&out.join("root.keyfile"), Access::Private, &keyfile)?;
+    }
+    for (name, content) in beginnings {
+        files::create(&out.join(name), Access::Private, content)?;
+    }
+
+    let config = out.join("conclave.toml");
+    let token = IssuedToken::read(operator)?;
+    let text = configuration(cluster_file, options, operator.keyfile().exists(), token.as_ref())?;
+    files::create(&config, Access::Private, text.as_bytes())?;
+    Ok(Issued { config, pin_file: token.map(|_| options.install_dir.join(PIN_FILE)) })
+}
+
+/// The files of the first node of a restored cluster, beside its data.
+#[derive(Debug)]
+pub struct RestoredFiles<'a> {
+    pub cluster: ClusterId,
+    /// Regions that the cluster serves; the first one is the default.
+    pub regions: Vec<String>,
+    /// The certificate of the peer port.
+    pub node: &'a IssuedCertificate,
+    /// The certificate of the client port.
+    pub server: &'a IssuedCertificate,
+    /// Authorities of nodes, PEM.
+    pub node_ca: &'a str,
+    /// Authorities of clients, PEM, and those that clients on the node's machine need.
+    pub client_ca: &'a str,
+    /// The keyfile that opens the keyring, if one does.
+    pub keyfile: Option<&'a Path>,
+    /// The token that does, with the file of its PIN.
+    pub token: Option<&'a Token>,
+}
+
+/// Writes the files of a node that a restore makes into the directory that it will run from. The configuration comes
+/// last.
+///
+/// # Errors
+/// A file that is there already, or cannot be written.
+pub fn write_restored(options: &NodeOptions, made: &RestoredFiles<'_>) -> anyhow::Result<()> {
+    let out = &options.install_dir;
+    let tls = out.join("tls");
+    files::private_dir(&tls)?;
+    write_issued(&tls, "node", made.node)?;
+    write_issued(&tls, "server", made.server)?;
+    files::create(&tls.join("node-ca.pem"), Access::Public, made.node_ca.as_bytes())?;
+    files::create(&tls.join("client-ca.pem"), Access::Public, made.client_ca.as_bytes())?;
+    let pin_file = made.token.map(|token| token.pin_file.as_path());
+    for (name, from) in [("root.keyfile", made.keyfile), (PIN_FILE, pin_file)] {
+        let Some(from) = from else { continue };
+        let secret = std::fs::read(from).with_context(|| format!("cannot read {}", from.display()))?;
+        files::create(&out.join(name), Access::Private, &zeroize::Zeroizing::new(secret))?;
+    }
+    let cluster = super::ClusterFile {
+        cluster_id: made.cluster.to_string(),
+        account_id: String::new(),
+        regions: made.regions.clone(),
+    };
+    let token = made.token.map(IssuedToken::of);
+    let text = configuration(&cluster, options, made.keyfile.is_some(), token.as_ref())?;
+    files::create(&out.join("conclave.toml"), Access::Private, text.as_bytes())
+}
+
+/// Issues new certificates to a node that has its data: `tls/` and nothing else. The node's other files are newer on
+/// its machine, above all its keyring, without which its data is lost.
+///
+/// Without `hosts` they are those of the old certificates.
+///
+/// # Errors
+/// A directory that is not empty or cannot be written, an operator's directory that cannot be read, or an id that was
+/// never given.
+pub fn reissue_node(operator: &OperatorDir, out: &Path, id: NodeId, hosts: Vec<String>) -> anyhow::Result<PathBuf> {
+    must_be_empty(out)?;
+    let (_, cluster) = operator.read_cluster()?;
+    let file = operator.issued().join(id.to_string());
+    if !file.exists() {
+        return Err(Usage(format!("--reissue: the id {id} was not given before")).into());
+    }
+    let mut remembered: Remembered = serde_json::from_str(&read_text(&file)?)?;
+    if remembered.removed {
+        return Err(Usage(format!("--reissue: {}", was_removed(id))).into());
+    }
+    if let Some(host) = hosts.first() {
+        let port =
+            remembered.client_address.as_deref().and_then(|address| Some(address.rsplit_once(':')?.1.to_owned()));
+        remembered.client_address = port.map(|port| format!("{}:{port}", bracketed(host)));
+        remembered.hosts = hosts;
+    }
+    let certificates = Certificates::issue(operator, cluster, id, &remembered.hosts)?;
+    files::private_dir(out)?;
+    let tls = out.join("tls");
+    certificates.write(&tls)?;
+    files::replace(&file, Access::Public, &serde_json::to_vec(&remembered)?)?;
+    Ok(tls)
+}
+
+/// The certificates of a node, and the authorities that it trusts.
+struct Certificates {
+    node: IssuedCertificate,
+    server: IssuedCertificate,
+    node_ca: CertificateAuthority,
+    /// The file as clients have it, so that it serves clients on the node's machine too.
+    client_ca: String,
+}
+
+impl Certificates {
+    fn issue(operator: &OperatorDir, cluster: ClusterId, id: NodeId, hosts: &[String]) -> anyhow::Result<Self> {
+        let now = SystemTime::now();
+        let node_ca = authority(&operator.node_ca(), &operator.node_ca_key())?;
+        let server_ca = match operator.server_ca_key().exists() {
+            true => authority(&operator.server_ca(), &operator.server_ca_key())?,
+            false => authority(&operator.client_ca(), &operator.client_ca_key())?,
+        };
+        let node = node_ca.issue_node(cluster, id, hosts, now)?;
+        let server = server_ca.issue_server(hosts, now)?;
+        Ok(Self { node, server, node_ca, client_ca: read_text(&operator.client_ca())? })
+    }
+
+    fn write(&self, tls: &Path) -> anyhow::Result<()> {
+        files::private_dir(tls)?;
+        write_issued(tls, "node", &self.node)?;
+        write_issued(tls, "server", &self.server)?;
+        files::create(&tls.join("node-ca.pem"), Access::Public, self.node_ca.to_pem().0.as_bytes())?;
+        files::create(&tls.join("client-ca.pem"), Access::Public, self.client_ca.as_bytes())
+    }
+}
+
+/// Issues a client certificate for the root of an account.
+///
+/// # Errors
+/// A directory that is not empty or cannot be written, and an operator's directory that cannot be read.
+pub fn issue_root(operator: &OperatorDir, account: AccountId, out: &Path) -> anyhow::Result<()> {
+    must_be_empty(out)?;
+    let (file, cluster) = operator.read_cluster()?;
+    let is_first = file.account_id == account.to_string();
+    let identity = if is_first { ClientIdentity::root } else { ClientIdentity::tenant_root }(cluster, account);
+    let client_ca = authority(&operator.client_ca(), &operator.client_ca_key())?;
+    let issued = client_ca.issue_client(identity.uri(), "conclave root", SystemTime::now())?;
+    files::private_dir(out)?;
+    write_issued(out, "root", &issued)
+}
+
+/// Notes that the id is given, before anything is: there must not be two nodes with one id.
+fn remember(operator: &OperatorDir, options: &NodeOptions) -> anyhow::Result<()> {
+    files::private_dir(&operator.issued())?;
+    let file = operator.issued().join(options.id.to_string());
+    if file.exists() {
+        let known: Remembered = serde_json::from_str(&read_text(&file)?)?;
+        if known.removed {
+            return Err(Usage(format!("--id {}: {}", options.id, was_removed(options.id))).into());
+        }
+        return Err(Usage(format!(
+            "--id {}: this id was given already ({}), and an id is given once in the life of a cluster. Choose a new \
+             one; only for new certificates of the same node, with the data that it has, say --reissue",
+            options.id,
+            file.display()
+        ))
+        .into());
+    }
+    let given = Remembered {
+        hosts: options.hosts.clone(),
+        at: jiff::Timestamp::now().to_string(),
+        client_address: Some(options.addresses.client_advertise.clone()),
+        removed: false,
+    };
+    files::create(&file, Access::Public, &serde_json::to_vec(&given)?)
+}
+
+/// The reason why a removed id gets no certificates.
+fn was_removed(id: NodeId) -> String {
+    format!(
+        "the id {id} was removed from the cluster, which refuses it for good. Choose a new id, and leave --reissue out: \
+         \"Replace a node\" in deploy/README.md has each step"
+    )
+}
+
+/// Notes that an id was removed from the cluster, where its operator's directory is the one that the authority lies in.
+/// An id that was never issued is used up all the same. Returns the `env` that names the node no more; `None` if it
+/// never did.
+///
+/// # Errors
+/// When the directory cannot be read or written.
+pub(crate) fn take_out(client_ca: &Path, id: NodeId) -> anyhow::Result<Option<PathBuf>> {
+    let Some(dir) = client_ca.parent() else { return Ok(None) };
+    let operator = OperatorDir(dir.to_owned());
+    let file = operator.issued().join(id.to_string());
+    if operator.client_ca() != client_ca || !operator.env().exists() {
+        return Ok(None);
+    }
+    if !file.exists() {
+        files::private_dir(&operator.issued())?;
+        let at = jiff::Timestamp::now().to_string();
+        let used_up = Remembered { hosts: Vec::new(), at, client_address: None, removed: true };
+        files::create(&file, Access::Public, &serde_json::to_vec(&used_up)?)?;
+        return Ok(None);
+    }
+    let mut remembered: Remembered = serde_json::from_str(&read_text(&file)?)?;
+    if !std::mem::replace(&mut remembered.removed, true) {
+        files::replace(&file, Access::Public, &serde_json::to_vec(&remembered)?)?;
+        super::env::write(&operator, None)?;
+    }
+    Ok(remembered.client_address.map(|_| operator.env()))
+}
+
+/// The client ports of the nodes that were issued and not removed, by their ids, each once: a node may have taken
+/// another's place.
+pub(super) fn issued_addresses(operator: &OperatorDir) -> anyhow::Result<Vec<String>> {
+    let mut issued = BTreeMap::new();
+    for entry in std::fs::read_dir(operator.issued()).into_iter().flatten() {
+        let entry = entry?;
+        let Some(id) = entry.file_name().to_str().and_then(|name| name.parse::<u64>().ok()) else { continue };
+        let remembered: Remembered = serde_json::from_str(&read_text(&entry.path())?)?;
+        issued.extend(remembered.client_address.filter(|_| !remembered.removed).map(|address| (id, address)));
+    }
+    let mut seen = BTreeSet::new();
+    Ok(issued.into_values().filter(|address| seen.insert(address.clone())).collect())
+}
+
+/// A file that only the first node gets: its name and its content.
+type Beginning = (&'static str, Vec<u8>);
+
+/// The files that start the cluster. Older directories have no authorities among them.
+fn read_beginnings(operator: &OperatorDir) -> anyhow::Result<Vec<Beginning>> {
+    let path = operator.bootstrap();
+    if !path.exists() && operator.issued().exists() {
+        return Err(Usage(format!(
+            "--first: the first node was issued already, so {} is gone; a cluster is started once. For another host name \
+             in that node's certificates, give --reissue --host NAME in the place of --first, and correct `advertise` in \
+             its conclave.toml. If no node has run yet, you can also delete {} and begin again with `conclave operator init`",
+            path.display(),
+            operator.0.display()
+        ))
+        .into());
+    }
+    let read = |name| {
+        let path = operator.0.join(name);
+        std::fs::read(&path).map(|content| (name, content)).with_context(|| format!("cannot read {}", path.display()))
+    };
+    let authorities = operator.0.join(AUTHORITIES_FILE).exists().then_some(AUTHORITIES_FILE);
+    ["bootstrap"].into_iter().chain(authorities).map(read).collect()
+}
+
+pub(super) fn authority(certificate: &Path, key: &Path) -> anyhow::Result<CertificateAuthority> {
+    CertificateAuthority::from_pem(&input::read_certificates(certificate)?, input::read_private_key(key)?)
+        .with_context(|| format!("cannot use {} with {}", certificate.display(), key.display()))
+}
+
+pub(super) fn write_issued(tls: &Path, name: &str, issued: &IssuedCertificate) -> anyhow::Result<()> {
+    files::create(&tls.join(format!("{name}.pem")), Access::Public, issued.certificate.as_bytes())?;
+    files::create(&tls.join(format!("{name}.key")), Access::Private, issued.key.expose_secret().as_bytes())
+}
+
+fn configuration(
+    cluster: &super::ClusterFile,
+    options: &NodeOptions,
+    has_keyfile: bool,
+    token: Option<&IssuedToken>,
+) -> anyhow::Result<String> {
+    let at = |name: &str| toml::Value::String(options.install_dir.join(name).display().to_string());
+    let data = |name: &str| toml::Value::String(options.data_dir.join(name).display().to_string());
+    let data_dir = toml::Value::String(options.data_dir.display().to_string());
+    let text = |text: &dyn std::fmt::Display| toml::Value::String(text.to_string());
+    let addresses = &options.addresses;
+    let mut toml = String::new();
+    writeln!(toml, "[node]\nid = {}\ndata_dir = {data_dir}", options.id)?;
+    if options.tuning == Tuning::Shared {
+        writeln!(toml, "worker_threads = 1")?;
+    }
+    let regions = toml::Value::from(cluster.regions.clone());
+    writeln!(toml, "\n[cluster]\nid = {}\nregions = {regions}", text(&cluster.cluster_id))?;
+    if options.first {
+        writeln!(toml, "bootstrap_file = {}", at("bootstrap"))?;
+    }
+    writeln!(toml, "\n[client]\nlisten = {}", text(&addresses.client_listen))?;
+    writeln!(toml, "advertise = {}", text(&addresses.client_advertise))?;
+    writeln!(toml, "certificate = {}\nkey = {}", at("tls/server.pem"), at("tls/server.key"))?;
+    writeln!(toml, "client_ca = {}", at("tls/client-ca.pem"))?;
+    writeln!(toml, "\n[peer]\nlisten = {}", text(&addresses.peer_listen))?;
+    writeln!(toml, "advertise = {}", text(&addresses.peer_advertise))?;
+    writeln!(toml, "certificate = {}\nkey = {}", at("tls/node.pem"), at("tls/node.key"))?;
+    writeln!(toml, "node_ca = {}", at("tls/node-ca.pem"))?;
+    // Nodes on other ports, or on loopback, may share a machine where 7402 is the port of the next one.
+    let (client, peer) = (addresses.client_listen, addresses.peer_listen);
+    let off = if (client.port(), peer.port()) == (7400, 7401) && !client.ip().is_loopback() { "" } else { "# " };
+    writeln!(toml, "\n{off}[console]\n{off}listen = {}", text(&SocketAddr::new(client.ip(), 7402)))?;
+    if options.tuning == Tuning::Shared {
+        writeln!(toml, "\n[storage]\nlog_segment_bytes = {SHARED_SEGMENT_BYTES}")?;
+    }
+    writeln!(toml, "\n[keys]\nkeyring = {}", data("keyring"))?;
+    if has_keyfile {
+        writeln!(toml, "keyfile = {}", at("root.keyfile"))?;
+    }
+    if options.peer_unseal {
+        writeln!(toml, "peer_unseal = true")?;
+    }
+    if let Some(token) = token {
+        writeln!(toml, "\n[keys.pkcs11]\nmodule = {}", text(&token.module.display()))?;
+        writeln!(toml, "token = {}\nkey = {}", text(&token.token), text(&token.key))?;
+        writeln!(toml, "pin_file = {}", at(PIN_FILE))?;
+        if !token.environment.is_empty() {
+            let variables = token.environment.iter();
+            let variables: toml::Table =
+                variables.map(|(name, value)| (name.clone(), toml::Value::String(value.clone()))).collect();
+            writeln!(toml, "environment = {}", toml::Value::Table(variables))?;
+        }
+    }
+    Ok(toml)
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use super::*;
+    use crate::commands::operator::{Credentials, InitOptions, InitProvider};
+
+    pub(in crate::commands::operator) fn options(id: u64, data_dir: &str) -> NodeOptions {
+        let listen: SocketAddr = "127.0.0.1:1".parse().unwrap();
+        let advertise = "n:1".to_owned();
+        NodeOptions {
+            id: NodeId(id),
+            hosts: vec!["n".to_owned()],
+            addresses: NodeAddresses {
+                client_listen: listen,
+                client_advertise: advertise.clone(),
+                peer_listen: listen,
+                peer_advertise: advertise,
+            },
+            first: false,
+            install_dir: "/etc/conclave".into(),
+            data_dir: data_dir.into(),
+            tuning: Tuning::Default,
+            peer_unseal: false,
+        }
+    }
+
+    pub(in crate::commands::operator) fn operator(dir: &Path) -> OperatorDir {
+        let operator = OperatorDir(dir.join("operator"));
+        let regions = vec![types::Region::parse("us-east-1").unwrap()];
+        let account = "123456789012".parse().unwrap();
+        let options =
+            InitOptions { account, regions, credentials: Credentials::draw(), provider: InitProvider::Keyfile };
+        init(&operator, options).unwrap();
+        operator
+    }
+
+    #[test]
+    fn an_id_is_given_once() {
+        let temp = tempfile::tempdir().unwrap();
+        let operator = operator(temp.path());
+        issue_node(&operator, &temp.path().join("a"), &options(2, "/d")).unwrap();
+        let refused = issue_node(&operator, &temp.path().join("b"), &options(2, "/d")).unwrap_err();
+        assert!(refused.is::<Usage>() && refused.to_string().contains("--reissue"), "{refused}");
+        assert!(!temp.path().join("b").exists());
+        issue_node(&operator, &temp.path().join("c"), &options(3, "/d")).unwrap();
+    }
+
+    #[test]
+    fn a_removed_id_is_neither_given_nor_certified_again() {
+        let temp = tempfile::tempdir().unwrap();
+        let operator = operator(temp.path());
+        issue_node(&operator, &temp.path().join("a"), &options(2, "/d")).unwrap();
+        crate::commands::operator::env::write(&operator, None).unwrap();
+        assert_eq!(take_out(&operator.client_ca(), NodeId(2)).unwrap(), Some(operator.env()));
+        // The id was mistyped, and is used up.
+        for _ in 0..2 {
+            assert_eq!(take_out(&operator.client_ca(), NodeId(3)).unwrap(), None);
+        }
+        for id in [2, 3] {
+            let out = temp.path().join("again");
+            let refused = issue_node(&operator, &out, &options(id, "/d")).unwrap_err();
+            let reissued = reissue_node(&operator, &out, NodeId(id), Vec::new()).unwrap_err();
+            for refused in [refused, reissued] {
+                let text = refused.to_string();
+                assert!(refused.is::<Usage>() && text.contains(&format!("the id {id} was removed")), "{text}");
+            }
+            assert!(!out.exists());
+        }
+        assert!(std::fs::read_to_string(operator.env()).is_ok());
+        issue_node(&operator, &temp.path().join("b"), &options(4, "/d")).unwrap();
+    }
+
+    #[test]
+    fn an_id_whose_node_could_not_be_made_is_free_again() {
+        let temp = tempfile::tempdir().unwrap();
+        let operator = operator(temp.path());
+        let keyfile = std::fs::read(operator.keyfile()).unwrap();
+        std::fs::remove_file(operator.keyfile()).unwrap();
+        std::fs::create_dir(operator.keyfile()).unwrap();
+        let out = temp.path().join("a");
+        issue_node(&operator, &out, &options(2, "/d")).unwrap_err();
+        assert!(!out.exists());
+        std::fs::remove_dir(operator.keyfile()).unwrap();
+        std::fs::write(operator.keyfile(), keyfile).unwrap();
+        issue_node(&operator, &out, &options(2, "/d")).unwrap();
+    }
+
+    #[test]
+    fn new_certificates_come_alone() {
+        let temp = tempfile::tempdir().unwrap();
+        let operator = operator(temp.path());
+        let reissue = |out: &str, hosts: &[&str]| {
+            let hosts = hosts.iter().map(|host| (*host).to_owned()).collect();
+            reissue_node(&operator, &temp.path().join(out), NodeId(2), hosts)
+        };
+        assert!(reissue("early", &[]).unwrap_err().is::<Usage>(), "nothing to issue again");
+        issue_node(&operator, &temp.path().join("a"), &options(2, "/d")).unwrap();
+        reissue("b", &[]).unwrap();
+        let made = |path: &Path| {
+            let entries = std::fs::read_dir(temp.path().join(path)).unwrap();
+            entries.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect::<BTreeSet<_>>()
+        };
+        assert_eq!(made(Path::new("b")), BTreeSet::from(["tls".to_owned()]));
+        assert_eq!(made(Path::new("b/tls")), made(Path::new("a/tls")));
+        // The hosts of the last ones count.
+        reissue("c", &["elsewhere"]).unwrap();
+        let remembered: Remembered = serde_json::from_str(&read_text(&operator.issued().join("2")).unwrap()).unwrap();
+        assert_eq!(remembered.hosts, ["elsewhere"]);
+        assert_eq!(issued_addresses(&operator).unwrap(), ["elsewhere:1"]);
+    }
+
+    #[test]
+    fn a_first_node_is_issued_once_and_the_way_on_is_named() {
+        let temp = tempfile::tempdir().unwrap();
+        let operator = operator(temp.path());
+        let first = |id| NodeOptions { first: true, ..options(id, "/d") };
+        issue_node(&operator, &temp.path().join("a"), &first(1)).unwrap();
+        for name in ["bootstrap", AUTHORITIES_FILE] {
+            assert!(temp.path().join("a").join(name).exists() && !operator.0.join(name).exists(), "{name}");
+        }
+        let refused = issue_node(&operator, &temp.path().join("b"), &first(1)).unwrap_err().to_string();
+        assert!(refused.contains("--reissue --host") && refused.contains("operator init"), "{refused}");
+    }
+
+    #[test]
+    fn a_token_goes_into_the_configuration_and_its_pin_does_not() {
+        let temp = tempfile::tempdir().unwrap();
+        let operator = operator(temp.path());
+        let token = Token {
+            module: "/usr/lib/token.so".into(),
+            token: "the \"token\"".to_owned(),
+            key: "root".to_owned(),
+            pin_file: "/var/tmp/pin".into(),
+            environment: BTreeMap::from([("TOKEN_CONF".to_owned(), "/etc/token = x".to_owned())]),
+            timeout_s: 30,
+            refused_pin_note: None,
+        };
+        let remembered = serde_json::to_vec(&IssuedToken::of(&token)).unwrap();
+        files::create(&operator.token(), Access::Private, &remembered).unwrap();
+        let issued = issue_node(&operator, &temp.path().join("a"), &options(2, "/d")).unwrap();
+        assert_eq!(issued.pin_file.as_deref(), Some(Path::new("/etc/conclave/token.pin")));
+        let config: toml::Table = read_text(&issued.config).unwrap().parse().unwrap();
+        let section: Token = config["keys"]["pkcs11"].clone().try_into().unwrap();
+        assert_eq!((section.module, section.token, section.key), (token.module, token.token, token.key));
+        assert_eq!(section.environment, token.environment);
+        assert_eq!(section.pin_file, Path::new("/etc/conclave/token.pin"));
+    }
+
+    #[test]
+    fn data_and_keyfile_lie_apart() {
+        let temp = tempfile::tempdir().unwrap();
+        let operator = operator(temp.path());
+        let issued = issue_node(&operator, &temp.path().join("a"), &options(2, "/var/lib/conclave/data")).unwrap();
+        assert_eq!(issued.pin_file, None);
+        let text = read_text(&issued.config).unwrap();
+        for line in [
+            "data_dir = \"/var/lib/conclave/data\"",
+            "keyring = \"/var/lib/conclave/data/keyring\"",
+            "keyfile = \"/etc/conclave/root.keyfile\"",
+        ] {
+            assert!(text.contains(line), "{line}: {text}");
+        }
+    }
+}

@@ -1,0 +1,332 @@
+//! The work of an operator before there is a cluster: authorities, root key, keyring, certificates.
+//!
+//! All of it happens on the operator's machine, without a network. The cluster trusts the directory that `init` makes.
+//! So the directory is kept offline, and only the files that `issue-node` puts into a node's directory go to a node.
+
+mod authorities;
+pub mod env;
+mod init;
+mod issue_client;
+mod issue_node;
+
+use std::path::{Path, PathBuf};
+
+use key_service::passphrase_cost;
+use key_service::pkcs11::Token;
+use serde::{Deserialize, Serialize};
+use types::edit_distance::slips;
+use types::report::Usage;
+use types::{AccountId, ClusterId, shell};
+
+use super::seal::args::ProviderChoice;
+use super::seal::write_shares;
+use crate::output::Output;
+use crate::parser::OperatorCommand;
+use crate::prompt;
+
+pub(crate) use self::authorities::Authorities;
+pub use self::init::{Credentials, InitOptions, InitProvider, Made, init};
+pub(crate) use self::issue_node::take_out;
+pub use self::issue_node::{
+    Issued, NodeAddresses, NodeOptions, RestoredFiles, Tuning, issue_node, issue_root, reissue_node, write_restored,
+};
+
+/// The data directory of a node that systemd runs: its StateDirectory.
+const SYSTEM_DATA_DIR: &str = "/var/lib/conclave/data";
+
+const WHICH_TOKEN: &str = "--provider pkcs11: which token? Give --pkcs11-module, --pkcs11-token and --pkcs11-pin-file";
+
+/// The files of the operator's directory.
+#[derive(Clone, Debug)]
+pub struct OperatorDir(pub PathBuf);
+
+macro_rules! paths {
+    ($($(#[$doc:meta])* $name:ident = $file:literal;)+) => {
+        impl OperatorDir {
+            $($(#[$doc])* pub fn $name(&self) -> PathBuf {
+                self.0.join($file)
+            })+
+        }
+    };
+}
+
+paths! {
+    /// Cluster id, account and regions.
+    cluster = "cluster.json";
+    node_ca = "node-ca.pem";
+    node_ca_key = "node-ca.key";
+    /// The authority of clients. All who trust it take the certificates of client ports too.
+    client_ca = "client-ca.pem";
+    client_ca_key = "client-ca.key";
+    /// The authority of client ports; older directories have none.
+    server_ca = "server-ca.pem";
+    server_ca_key = "server-ca.key";
+    /// The root client certificate, for the `conclave` command.
+    root_certificate = "root.pem";
+    root_key = "root.key";
+    /// Opens the root key.
+    keyfile = "root.keyfile";
+    /// The barrier terms, sealed.
+    keyring = "keyring";
+    /// The first proposal of the first node, sealed.
+    bootstrap = "bootstrap";
+    /// The token that opens the root key, without its PIN.
+    token = "token.json";
+    /// One file for each node id that was given.
+    issued = "issued";
+    /// The variables that a shell sources, so that commands find the cluster.
+    env = "env";
+}
+
+/// The content of `cluster.json`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct ClusterFile {
+    pub(crate) cluster_id: String,
+    pub(crate) account_id: String,
+    pub(crate) regions: Vec<String>,
+}
+
+impl OperatorDir {
+    /// Reads `cluster.json`.
+    pub(crate) fn read_cluster(&self) -> anyhow::Result<(ClusterFile, ClusterId)> {
+        let text = files::read_text(&self.cluster())?;
+        let file: ClusterFile = serde_json::from_str(&text)?;
+        let id = file.cluster_id.parse()?;
+        Ok((file, id))
+    }
+}
+
+/// Runs an operator's command.
+pub(crate) fn run(command: OperatorCommand, output: Output) -> anyhow::Result<()> {
+    match command {
+        OperatorCommand::Init(args) => {
+            let account = account(&args.account_id)?;
+            let regions = regions(&args.regions)?;
+            let provider = match args.provider {
+                ProviderChoice::Keyfile => InitProvider::Keyfile,
+                ProviderChoice::Passphrase => {
+                    let cost = passphrase_cost(args.passphrase.passphrase_memory_mib).map_err(Usage)?;
+                    InitProvider::Passphrase(prompt::new_passphrase()?, cost)
+                }
+                ProviderChoice::Pkcs11 => {
+                    let token = args.token.token()?;
+                    let token = token.ok_or_else(|| Usage(WHICH_TOKEN.to_owned()))?;
+                    InitProvider::Pkcs11 { token, create_key: args.pkcs11_create_key }
+                }
+                ProviderChoice::Shamir => InitProvider::Shamir { shares: args.shares, threshold: args.threshold },
+            };
+            let options = InitOptions { account, regions, credentials: Credentials::draw(), provider };
+            let operator = OperatorDir(args.dir);
+            let made = init(&operator, options)?;
+            env::write(&operator, Some(&made.credentials))?;
+            output.print(&made.for_output(), |out| {
+                writeln!(out, "cluster {} is in {}", made.cluster, made.dir.display())?;
+                writeln!(out, "root access key, also in {}:", operator.env().display())?;
+                writeln!(out, "  AWS_ACCESS_KEY_ID={}", made.credentials.access_key_id.as_str())?;
+                writeln!(out, "  AWS_SECRET_ACCESS_KEY={}", made.credentials.secret_access_key.as_str())?;
+                write_shares(out, &made.shares.iter().map(|share| share.as_str()).collect::<Vec<_>>())?;
+                writeln!(out, "keep {} offline; next: conclave operator issue-node --first ...", made.dir.display())
+            })
+        }
+        OperatorCommand::IssueNode(args) if args.reissue => {
+            let operator = OperatorDir(args.dir);
+            let tls = reissue_node(&operator, &args.out, types::NodeId(args.id), args.hosts)?;
+            env::write(&operator, None)?;
+            let json = serde_json::json!({
+                "id": args.id, "dir": args.out, "config": null, "data_dir": null, "tls": tls,
+            });
+            output.print(&json, |out| {
+                writeln!(out, "new certificates of node {} are in {}", args.id, tls.display())?;
+                writeln!(
+                    out,
+                    "copy that `tls` over the one on its machine, as the server's user's: the node reads it within 10 s"
+                )
+            })
+        }
+        OperatorCommand::IssueNode(args) => {
+            let host = args.hosts.first().cloned().unwrap_or_default();
+            let addresses = NodeAddresses {
+                client_listen: args.client_listen(),
+                client_advertise: format!("{}:{}", bracketed(&host), args.client_port),
+                peer_listen: args.peer_listen(),
+                peer_advertise: format!("{}:{}", bracketed(&host), args.peer_port),
+            };
+            let (install, data) = match (args.install_dir, args.data_dir) {
+                (Some(install), data) => (install, data.unwrap_or_else(|| PathBuf::from(SYSTEM_DATA_DIR))),
+                (None, data) => {
+                    let made = std::path::absolute(&args.out)?;
+                    let data = data.unwrap_or_else(|| made.join("data"));
+                    (made, data)
+                }
+            };
+            for (option, path) in [("--install-dir", &install), ("--data-dir", &data)] {
+                if !path.is_absolute() {
+                    let text =
+                        format!("{option} {}: an absolute path, as it will be on the node's machine", path.display());
+                    return Err(Usage(text).into());
+                }
+            }
+            if args.client_port == args.peer_port {
+                let text = format!("--client-port and --peer-port are both {}", args.client_port);
+                return Err(Usage(text).into());
+            }
+            let options = NodeOptions {
+                id: types::NodeId(args.id),
+                hosts: args.hosts,
+                addresses,
+                first: args.first,
+                install_dir: install,
+                data_dir: data,
+                tuning: Tuning::Default,
+                peer_unseal: args.peer_unseal,
+            };
+            let operator = OperatorDir(args.dir);
+            let Issued { config, pin_file } = issue_node(&operator, &args.out, &options)?;
+            env::write(&operator, None)?;
+            let (made, data) = (args.out.join("data"), &options.data_dir);
+            let mut json = serde_json::json!({ "id": args.id, "dir": args.out, "config": config, "data_dir": data });
+            if let Some(pin_file) = &pin_file {
+                json["pin_file"] = pin_file.display().to_string().into();
+            }
+            output.print(&json, |out| {
+                writeln!(out, "node {} is in {}", args.id, args.out.display())?;
+                if data.is_absolute() && std::path::absolute(&made)? != *data {
+                    writeln!(out, "what is in {} goes to {} on its machine", made.display(), data.display())?;
+                }
+                if let Some(pin_file) = &pin_file {
+                    writeln!(out, "the PIN of the token goes into {} there, mode 0600", pin_file.display())?;
+                }
+                Ok(())
+            })
+        }
+        OperatorCommand::IssueClient(args) => {
+            issue_client::issue_client(&OperatorDir(args.dir), &args.out, &args.uri)?;
+            output.print(&serde_json::json!({ "uri": args.uri, "dir": args.out }), |out| {
+                writeln!(out, "the certificate of {} is in {}", args.uri, args.out.display())?;
+                writeln!(out, "next: conclave iam bind-certificate --certificate-uri {} ...", shell::quoted(&args.uri))
+            })
+        }
+        OperatorCommand::IssueRoot(args) => {
+            issue_root(&OperatorDir(args.dir), account(&args.account_id)?, &args.out)?;
+            let json = serde_json::json!({ "account_id": args.account_id, "dir": args.out });
+            output.print(&json, |out| {
+                writeln!(out, "root.pem and root.key of account {} are in {}", args.account_id, args.out.display())
+            })
+        }
+        OperatorCommand::Live(command) => super::seal::run(command, output),
+    }
+}
+
+/// Refuses to write among files that are there already.
+fn must_be_empty(dir: &Path) -> anyhow::Result<()> {
+    let is_empty = std::fs::read_dir(dir).map_or(true, |mut entries| entries.next().is_none());
+    if is_empty { Ok(()) } else { Err(Usage(format!("{} is not empty; nothing was written", dir.display())).into()) }
+}
+
+/// Takes back what was made in a directory that [`must_be_empty`] has found empty, or has not found.
+fn discard(dir: &Path, was_there: bool) {
+    for entry in std::fs::read_dir(dir).into_iter().flatten().flatten() {
+        let is_dir = entry.file_type().is_ok_and(|kind| kind.is_dir());
+        // A file that stays is in the way of the next attempt, which says so.
+        let _left = if is_dir { std::fs::remove_dir_all(entry.path()) } else { std::fs::remove_file(entry.path()) };
+    }
+    if !was_there {
+        let _left = std::fs::remove_dir(dir);
+    }
+}
+
+/// Reads an account id from the command line.
+pub fn account(text: &str) -> anyhow::Result<AccountId> {
+    text.parse().map_err(|error| Usage(format!("--account-id {text}: {error}")).into())
+}
+
+/// Reads region names from the command line. Any name will do that is not a slip of one of AWS's.
+pub fn regions(names: &[String]) -> anyhow::Result<Vec<types::Region>> {
+    let parse = |name: &String| {
+        if let Some(meant) = region_meant(name) {
+            return Err(Usage(format!("--region {name}: did you mean {meant}?")).into());
+        }
+        types::Region::parse(name).map_err(|error| Usage(format!("--region {name}: {error}")).into())
+    };
+    names.iter().map(parse).collect()
+}
+
+/// The region of AWS that a name looks like a slip of. A direction with another number is none, nor is a name that
+/// begins otherwise than AWS's.
+fn region_meant(name: &str) -> Option<&'static str> {
+    const REGIONS: [&str; 34] = [
+        "af-south-1",
+        "ap-east-1",
+        "ap-east-2",
+        "ap-northeast-1",
+        "ap-northeast-2",
+        "ap-northeast-3",
+        "ap-south-1",
+        "ap-south-2",
+        "ap-southeast-1",
+        "ap-southeast-2",
+        "ap-southeast-3",
+        "ap-southeast-4",
+        "ap-southeast-5",
+        "ap-southeast-6",
+        "ap-southeast-7",
+        "ca-central-1",
+        "ca-west-1",
+        "eu-central-1",
+        "eu-central-2",
+        "eu-north-1",
+        "eu-south-1",
+        "eu-south-2",
+        "eu-west-1",
+        "eu-west-2",
+        "eu-west-3",
+        "il-central-1",
+        "me-central-1",
+        "me-south-1",
+        "mx-central-1",
+        "sa-east-1",
+        "us-east-1",
+        "us-east-2",
+        "us-west-1",
+        "us-west-2",
+    ];
+    const DIRECTIONS: [&str; 7] = ["central", "east", "north", "northeast", "south", "southeast", "west"];
+    const MOST_SLIPS: usize = 2;
+    let (start, number) = name.rsplit_once('-').unwrap_or((name, ""));
+    let direction = start.rsplit('-').next().unwrap_or_default();
+    if DIRECTIONS.contains(&direction) && number.parse::<u8>().is_ok() {
+        return None;
+    }
+    let area = name.split('-').next().unwrap_or_default();
+    let of_area = REGIONS.into_iter().filter(|region| region.split('-').next() == Some(area));
+    let (fewest, region) = of_area.map(|region| (slips(name, region), region)).min()?;
+    (fewest <= MOST_SLIPS).then_some(region)
+}
+
+/// An IPv6 address in brackets, as it stands before a port.
+pub fn bracketed(host: &str) -> String {
+    if host.parse::<std::net::Ipv6Addr>().is_ok() { format!("[{host}]") } else { host.to_owned() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_slip_in_a_region_is_named_and_a_name_of_ones_own_is_taken() {
+        for (name, meant) in [
+            ("eu-centrl1", "eu-central-1"),
+            ("eu-centrl-1", "eu-central-1"),
+            ("us-esat-1", "us-east-1"),
+            ("eu-west1", "eu-west-1"),
+        ] {
+            assert_eq!(region_meant(name), Some(meant), "{name}");
+        }
+        for name in
+            ["eu-central-1", "us-gov-west-1", "eu-west-9", "cn-north-1", "uk-south-1", "dc1", "eu-lab", "berlin"]
+        {
+            assert_eq!(region_meant(name), None, "{name}");
+        }
+    }
+}

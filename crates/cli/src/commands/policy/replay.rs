@@ -1,0 +1,182 @@
+//! `conclave policy replay`: the recorded calls of a cluster, decided again by a new policy.
+
+use std::collections::BTreeMap;
+
+use anyhow::Context as _;
+use client::audit::Event;
+use policy::{Context, Kind, Layers, Named, Policy, Subject, SubjectKind, evaluate};
+use serde_json::{Value, json};
+
+use crate::commands::audit::args::{EventArgs, ReplayArgs};
+use crate::commands::audit::{covers, each, members};
+use crate::commands::connect;
+use crate::connection::Connection;
+use crate::input::read_policy;
+use crate::output::{Output, Table, note, stdio, warn};
+
+/// Condition keys whose values a record tells.
+const KNOWN_KEYS: [&str; 9] = [
+    "aws:currenttime",
+    "aws:principalaccount",
+    "aws:principalarn",
+    "aws:requestedregion",
+    "aws:securetransport",
+    "aws:sourceip",
+    "aws:useragent",
+    "aws:userid",
+    "aws:username",
+];
+
+/// Equal calls: the caller, the action and the object.
+type Call = (String, String, String);
+
+/// The change that a policy makes to equal calls.
+struct Changed {
+    calls: u64,
+    is_allowed: bool,
+}
+
+/// Tells which calls a policy would decide in another way, if it was the only one of their callers.
+pub(crate) async fn replay(args: ReplayArgs, connection: &Connection, output: Output) -> anyhow::Result<()> {
+    let text = read_policy(Some(&args.document))?;
+    let policy = Policy::parse(&text, Kind::Identity).context("the policy cannot be read")?;
+    for key in policy.context_keys() {
+        if !KNOWN_KEYS.contains(&key.to_ascii_lowercase().as_str()) {
+            warn(&format!("records do not tell {key}: the policy is tried as if requests did not have it"));
+        }
+    }
+    let asked = EventArgs { user: args.user, since: Some(args.since), ..EventArgs::default() };
+    let (mut replayed, mut changed) = (0_u64, BTreeMap::<Call, Changed>::new());
+    let replay = |event: Event| {
+        let Some((was_allowed, is_allowed, call)) = decide_again(&policy, &event, &members(&event)) else { return };
+        replayed += 1;
+        if was_allowed != is_allowed {
+            changed.entry(call).or_insert(Changed { calls: 0, is_allowed }).calls += 1;
+        }
+    };
+    let client = connect(connection)?;
+    each(&client, &asked, replay).await?;
+    let complete = covers(&client, args.since).await?;
+    let denied: u64 = changed.values().filter(|changed| !changed.is_allowed).map(|changed| changed.calls).sum();
+    let json = changed.iter().map(|((principal, action, resource), changed)| {
+        json!({
+            "principal": principal,
+            "action": action,
+            "resource": resource,
+            "calls": changed.calls,
+            "would_be": effect(changed.is_allowed),
+        })
+    });
+    let cells = |((principal, action, resource), changed): (&Call, &Changed)| {
+        [effect(changed.is_allowed), principal, action, resource, &changed.calls.to_string()].map(str::to_owned)
+    };
+    output.print_table(
+        &json!({ "replayed": replayed, "complete": complete, "changed": json.collect::<Vec<_>>() }),
+        || Table::new(["WOULD BE", "PRINCIPAL", "ACTION", "RESOURCE", "CALLS"]).with(changed.iter().map(cells)),
+        |out| changed.iter().try_for_each(|entry| stdio::write_fields(out, &cells(entry))),
+    )?;
+    anyhow::ensure!(denied == 0, "the policy would deny {denied} of {replayed} calls, and they were allowed");
+    if output != Output::Json {
+        note(&format!("{replayed} calls replayed, and none that was allowed would be denied"));
+    }
+    Ok(())
+}
+
+const fn effect(is_allowed: bool) -> &'static str {
+    if is_allowed { "allowed" } else { "denied" }
+}
+
+/// The recorded decision about a call, and that of the policy. `None` for calls that policies do not decide.
+fn decide_again(policy: &Policy, event: &Event, record: &Value) -> Option<(bool, bool, Call)> {
+    let was_allowed = record["additionalEventData"]["decision"]["effect"].as_str()? == "Allow";
+    let principal = record["userIdentity"]["arn"].as_str()?;
+    let subject = Subject::from_arn(principal).filter(|subject| !matches!(subject.kind, SubjectKind::Root))?;
+    let service = event.event_source.strip_suffix(".amazonaws.com").unwrap_or("conclave");
+    let action = match (service, event.event_name.as_str()) {
+        // Operations whose permissions have other names.
+        ("kms", "ReEncrypt") => "kms:ReEncryptTo".to_owned(),
+        ("cloudtrail", "SearchEvents") => "cloudtrail:LookupEvents".to_owned(),
+        ("secretsmanager", "DescribeRotation") => "secretsmanager:DescribeSecret".to_owned(),
+        ("secretsmanager", "RetryRotation" | "RollBackRotation") => "secretsmanager:RotateSecret".to_owned(),
+        (service, name) => format!("{service}:{name}"),
+    };
+    // A record may name resources of a request that policies know only as `*`.
+    let has_resource = record["additionalEventData"]["policyResource"] != "*";
+    let resource = event.resources.first().filter(|_| has_resource).map(|resource| resource.resource_name.as_str());
+    let mut context = Context::new();
+    context.set("aws:SecureTransport", "true");
+    // Of a session, the key has the role.
+    let role = record["userIdentity"]["sessionContext"]["sessionIssuer"]["arn"].as_str();
+    context.set("aws:PrincipalArn", role.unwrap_or(principal));
+    for (key, value) in [
+        ("aws:CurrentTime", &record["eventTime"]),
+        ("aws:PrincipalAccount", &record["userIdentity"]["accountId"]),
+        ("aws:RequestedRegion", &record["awsRegion"]),
+        ("aws:SourceIp", &record["sourceIPAddress"]),
+        ("aws:UserAgent", &record["userAgent"]),
+        ("aws:userid", &record["userIdentity"]["principalId"]),
+        ("aws:username", &record["userIdentity"]["userName"]),
+    ] {
+        if let Some(value) = value.as_str() {
+            context.set(key, value);
+        }
+    }
+    let identity = [Named { name: "new policy", policy }];
+    let layers = Layers { identity: &identity, ..Layers::default() };
+    let is_allowed = evaluate(&subject, &action, resource, &context, &layers).is_allowed();
+    Some((was_allowed, is_allowed, (principal.to_owned(), action, resource.unwrap_or("*").to_owned())))
+}
+
+#[cfg(test)]
+mod tests {
+    use client::audit::EventResource;
+
+    use super::*;
+
+    const SECRET: &str = "arn:aws:secretsmanager:us-east-1:123456789012:secret:prod/db-AbCdEf";
+
+    fn event(effect: &str) -> Event {
+        let record = json!({
+            "userIdentity": {"arn": "arn:aws:iam::123456789012:user/anna", "userName": "anna"},
+            "sourceIPAddress": "192.0.2.1",
+            "additionalEventData": {"decision": {"effect": effect}},
+        });
+        Event {
+            event_name: "GetSecretValue".to_owned(),
+            event_source: "secretsmanager.amazonaws.com".to_owned(),
+            resources: vec![EventResource { resource_type: String::new(), resource_name: SECRET.to_owned() }],
+            cloud_trail_event: record.to_string(),
+            ..Event::default()
+        }
+    }
+
+    fn decided(statement: &str, effect: &str) -> Option<(bool, bool)> {
+        let text = format!(r#"{{"Version":"2012-10-17","Statement":[{{"Effect":"Allow",{statement}}}]}}"#);
+        let (policy, event) = (Policy::parse(&text, Kind::Identity).unwrap(), event(effect));
+        decide_again(&policy, &event, &members(&event)).map(|(was, is, _)| (was, is))
+    }
+
+    #[test]
+    fn a_recorded_call_is_decided_by_the_new_policy() {
+        let on = |resource: &str| format!(r#""Action":"secretsmanager:GetSecretValue","Resource":"{resource}""#);
+        assert_eq!(decided(&on("*"), "Allow"), Some((true, true)));
+        assert_eq!(decided(&on("arn:aws:secretsmanager:*:*:secret:test/*"), "Allow"), Some((true, false)));
+        assert_eq!(decided(&on("arn:aws:secretsmanager:*:*:secret:prod/*"), "Deny"), Some((false, true)));
+        let at_home = on("*") + r#","Condition":{"IpAddress":{"aws:SourceIp":"192.0.2.0/24"}}"#;
+        assert_eq!(decided(&at_home, "Allow"), Some((true, true)));
+    }
+
+    #[test]
+    fn a_search_of_the_trail_is_decided_by_the_permission_that_it_needs() {
+        let text = r#"{"Statement":{"Effect":"Allow","Action":"cloudtrail:LookupEvents","Resource":"*"}}"#;
+        let policy = Policy::parse(text, Kind::Identity).unwrap();
+        let search = Event {
+            event_name: "SearchEvents".to_owned(),
+            event_source: "cloudtrail.amazonaws.com".to_owned(),
+            resources: Vec::new(),
+            ..event("Allow")
+        };
+        let (_, is_allowed, _) = decide_again(&policy, &search, &members(&search)).unwrap();
+        assert!(is_allowed);
+    }
+}

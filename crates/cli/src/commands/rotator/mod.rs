@@ -1,0 +1,125 @@
+//! `conclave rotator`.
+
+pub(crate) mod args;
+
+use std::time::Duration;
+
+use client::{Client, CreateRotator, RotatorDescription, RotatorKind};
+use serde_json::{Value, json};
+use types::report::Usage;
+
+use self::args::{NewRotator, RotatorCommand};
+use super::secret::date;
+use super::{block_on, connect};
+use crate::input;
+use crate::output::{Output, Table};
+
+/// Runs a command on rotators.
+pub(crate) fn run(command: RotatorCommand, output: Output) -> anyhow::Result<()> {
+    block_on(Box::pin(async move {
+        match command {
+            RotatorCommand::Create { name, rotator, account, connection } => {
+                let mut request = request(name, *rotator)?;
+                if let Some(account) = account {
+                    request = request.account_id(account);
+                }
+                let arn = connect(&connection)?.create_rotator(request).await?;
+                output.print(&json!({ "arn": arn }), |out| writeln!(out, "{arn}"))
+            }
+            RotatorCommand::List { account, connection } => {
+                list(&connect(&connection)?, account.as_deref(), output).await
+            }
+            RotatorCommand::Test { name, secret_id, connection } => {
+                let failure = connect(&connection)?.test_rotator(&name, &secret_id).await?;
+                if let Some(failure) = &failure {
+                    output.print(&json!({ "passed": false, "failure": failure }), |_| Ok(()))?;
+                    anyhow::bail!("{failure}");
+                }
+                output.print(&json!({ "passed": true }), |out| writeln!(out, "{name} can log in with {secret_id}"))
+            }
+            RotatorCommand::Delete { name, account, connection } => {
+                connect(&connection)?.delete_rotator(&name, account.as_deref()).await?;
+                output.print(&json!({ "name": name }), |_| Ok(()))
+            }
+        }
+    }))
+}
+
+fn request(name: String, new: NewRotator) -> anyhow::Result<CreateRotator> {
+    let kind = match (new.builtin, new.lambda_url, new.grpc_url) {
+        (Some(database), _, _) => RotatorKind::BuiltIn {
+            database: database.name().to_owned(),
+            allow_hosts: new.allow_hosts,
+            allow_cidrs: new.allow_cidrs,
+            allow_users: new.allow_users,
+            master_secrets: new.master_secrets,
+        },
+        (None, Some(url), _) => RotatorKind::Lambda { url },
+        (None, None, Some(url)) => RotatorKind::Grpc { url },
+        (None, None, None) => {
+            return Err(Usage("who rotates? Give --builtin, --lambda-url or --grpc-url".to_owned()).into());
+        }
+    };
+    let mut request = CreateRotator::new(name, kind);
+    if let Some(ca) = &new.rotator_ca {
+        request = request.ca(input::read_certificates(ca)?);
+    }
+    if let Some(mode) = new.tls_mode {
+        request = request.tls_mode(mode);
+    }
+    if let Some(seconds) = new.timeout {
+        request = request.timeout(Duration::from_secs(seconds));
+    }
+    if let Some(steps) = new.at_once {
+        request = request.at_once(steps);
+    }
+    Ok(request)
+}
+
+async fn list(client: &Client, account: Option<&str>, output: Output) -> anyhow::Result<()> {
+    let rotators = client.rotators(account).await?;
+    let json: Vec<Value> = rotators.iter().map(described).collect();
+    let what =
+        |rotator: &RotatorDescription| rotator.kind.as_ref().map_or_else(|| "not known to this node".to_owned(), shown);
+    output.print_table(
+        &json!({ "rotators": json }),
+        || Table::new(["NAME", "ROTATES"]).with(rotators.iter().map(|rotator| [rotator.name.clone(), what(rotator)])),
+        |out| rotators.iter().try_for_each(|rotator| writeln!(out, "{:<24} {}", rotator.name, what(rotator))),
+    )
+}
+
+fn shown(kind: &RotatorKind) -> String {
+    match kind {
+        RotatorKind::BuiltIn { database, allow_hosts, allow_cidrs, allow_users, master_secrets } => {
+            let reach = [allow_hosts.as_slice(), allow_cidrs].concat().join(", ");
+            let masters = if master_secrets.is_empty() { "" } else { ", with master secrets" };
+            format!("{database} at {reach} for {}{masters}", allow_users.join(", "))
+        }
+        RotatorKind::Lambda { url } => format!("lambda at {url}"),
+        RotatorKind::Grpc { url } => format!("grpc at {url}"),
+    }
+}
+
+fn described(rotator: &RotatorDescription) -> Value {
+    let kind = rotator.kind.as_ref().map(|kind| match kind {
+        RotatorKind::BuiltIn { database, allow_hosts, allow_cidrs, allow_users, master_secrets } => json!({
+            "builtin": database,
+            "allow_hosts": allow_hosts,
+            "allow_cidrs": allow_cidrs,
+            "allow_users": allow_users,
+            "master_secrets": master_secrets,
+        }),
+        RotatorKind::Lambda { url } => json!({ "lambda_url": url }),
+        RotatorKind::Grpc { url } => json!({ "grpc_url": url }),
+    });
+    json!({
+        "name": rotator.name,
+        "arn": rotator.arn,
+        "kind": kind,
+        "has_ca": rotator.ca.is_some(),
+        "tls_mode": rotator.tls_mode,
+        "timeout_s": rotator.timeout.as_secs(),
+        "at_once": rotator.at_once,
+        "created": date(rotator.created),
+    })
+}

@@ -1,0 +1,337 @@
+//! `conclave operator`, as far as it talks to a running cluster: the seal, and the keyring.
+//!
+//! A sealed node has no cluster to forward to, so each node is asked by itself.
+
+pub(crate) mod args;
+mod display;
+mod nodes;
+mod unseal;
+
+use anyhow::Context;
+use proto::cluster::v1 as pb;
+use proto::cluster::v1::change_keyring_request::Change;
+use proto::cluster::v1::credential::Credential;
+use serde_json::{Value, json};
+use tonic::Status;
+use types::report::Usage;
+
+use self::args::{AttendedArgs, LiveCommand, NewProviderKind, ProviderCommand};
+use self::display::{none_if_empty, provider_json, provider_text, status_json, write_status};
+use self::nodes::{DEPARTED, Nodes, Told};
+use super::block_on;
+use crate::connection::Connection;
+use crate::output::Output;
+use crate::prompt::{self, Shares};
+
+pub(crate) use self::display::write_shares;
+
+/// Runs a command.
+pub(crate) fn run(command: LiveCommand, output: Output) -> anyhow::Result<()> {
+    block_on(Box::pin(async move {
+        match command {
+            LiveCommand::SealStatus { exit_code, connection } => {
+                seal_status(&mut Nodes::of(&connection)?, exit_code, output).await
+            }
+            LiveCommand::Seal { yes, connection } => seal(&mut Nodes::of(&connection)?, yes, output).await,
+            LiveCommand::Unseal { attended, connection } => {
+                unseal::unseal(&mut Nodes::of(&connection)?, attended, output).await
+            }
+            LiveCommand::Provider(command) => provider(command, output).await,
+            LiveCommand::RotateBarrier { attended, connection } => {
+                let nodes = Nodes::of(&connection)?;
+                let change = Change::RotateBarrier(pb::RotateBarrier {});
+                let credentials = credentials(&nodes, attended, Wanted::OneSet).await?;
+                display::changed(&nodes.change(change, credentials).await?, output)
+            }
+            LiveCommand::RotateRoot { attended, connection } => {
+                let nodes = Nodes::of(&connection)?;
+                let change = Change::RotateRoot(pb::RotateRoot {});
+                let credentials = credentials(&nodes, attended, Wanted::EachSet).await?;
+                display::changed(&nodes.change(change, credentials).await?, output)
+            }
+            LiveCommand::Rekey { shares, threshold, replaces, attended, connection } => {
+                rekey(&Nodes::of(&connection)?, (shares, threshold), replaces, attended, output).await
+            }
+        }
+    }))
+}
+
+/// The node whose client port is at an address, if it tells; or why nothing answers there.
+pub(super) async fn node_at(address: &str, connection: &Connection) -> anyhow::Result<Result<Option<u64>, String>> {
+    let told = Nodes::only_at(address, connection)?.ask_all().await;
+    let told = told.into_iter().next().context("--client-addr is empty")?;
+    Ok(match &told.status {
+        Err(error) if told.is_silent() => Err(error.message().to_owned()),
+        _ => Ok(told.id),
+    })
+}
+
+async fn provider(command: ProviderCommand, output: Output) -> anyhow::Result<()> {
+    match command {
+        ProviderCommand::List { connection } => {
+            let providers = Nodes::of(&connection)?.providers().await?;
+            let json: Vec<Value> = providers.iter().map(provider_json).collect();
+            output.print(&json!({ "providers": json }), |out| {
+                providers.iter().try_for_each(|provider| writeln!(out, "{}", provider_text(provider)))
+            })
+        }
+        ProviderCommand::Verify { attended, connection } => {
+            let nodes = Nodes::of(&connection)?;
+            let reports = nodes.verify(credentials(&nodes, attended, Wanted::EachSet).await?).await?;
+            display::reports(&reports, output)?;
+            anyhow::ensure!(reports.iter().any(|report| report.error.is_empty()), "no provider opens the root key");
+            Ok(())
+        }
+        ProviderCommand::Add { kind, create_key, passphrase, shares, threshold, attended, connection } => {
+            let nodes = Nodes::of(&connection)?;
+            let credentials = credentials(&nodes, attended, Wanted::OneSet).await?;
+            let provider = match kind {
+                NewProviderKind::Keyfile => pb::add_provider::Provider::Keyfile(pb::Keyfile {}),
+                NewProviderKind::Passphrase => {
+                    pb::add_provider::Provider::Passphrase(std::mem::take(&mut *prompt::new_passphrase()?))
+                }
+                NewProviderKind::Shamir => new_shares(shares, threshold),
+                NewProviderKind::Pkcs11 => pb::add_provider::Provider::Pkcs11(pb::Pkcs11 { create_key }),
+            };
+            let passphrase_memory_mib = passphrase.passphrase_memory_mib.unwrap_or(0);
+            let change = Change::AddProvider(pb::AddProvider { provider: Some(provider), passphrase_memory_mib });
+            display::changed(&nodes.change(change, credentials).await?, output)
+        }
+        ProviderCommand::Remove { id, attended, connection } => {
+            let nodes = Nodes::of(&connection)?;
+            let provider = nodes.providers().await?.into_iter().find(|provider| provider.id == id);
+            let provider = provider.with_context(|| {
+                format!("the keyring has no provider {id}: `conclave operator provider list` shows those that it has")
+            })?;
+            let credentials = credentials(&nodes, attended, Wanted::OneSet).await?;
+            display::changed(&nodes.change(Change::RemoveProvider(provider), credentials).await?, output)
+        }
+    }
+}
+
+fn new_shares(shares: u8, threshold: u8) -> pb::add_provider::Provider {
+    pb::add_provider::Provider::Shares(pb::NewShares { shares: shares.into(), threshold: threshold.into() })
+}
+
+async fn seal_status(nodes: &mut Nodes, exit_code: bool, output: Output) -> anyhow::Result<()> {
+    let told = nodes.look().await;
+    let json = |told: &Told| {
+        let mut json = status_json(&told.address, told.status.as_ref());
+        if let Some(id) = told.id {
+            json["id"] = id.into();
+        }
+        json
+    };
+    output.print(&json!({ "nodes": told.iter().map(json).collect::<Vec<_>>() }), |out| {
+        told.iter().try_for_each(|told| match &told.status {
+            Ok(status) => write_status(out, &told.address, status),
+            Err(_) if told.is_departed => writeln!(out, "{}: {DEPARTED}", told.name()),
+            Err(error) => writeln!(out, "{}: {}", told.name(), error.message()),
+        })
+    })?;
+    // Released scripts name some nodes and count on an answer of those.
+    let silent = |told: &&Told| told.status.is_err() && !told.was_found && !told.is_departed;
+    let silent = told.iter().filter(silent).count();
+    anyhow::ensure!(silent == 0, "{silent} of the nodes did not answer");
+    let sealed = told.iter().filter(|told| told.is_sealed()).count();
+    anyhow::ensure!(sealed == 0 || !exit_code, "{sealed} of the nodes are sealed");
+    Ok(())
+}
+
+/// Seals all nodes: those that serve by one of them, which tells the others, and each that is sealed already by itself,
+/// so that it does not unseal itself when a provider is at hand again.
+async fn seal(nodes: &mut Nodes, yes: bool, output: Output) -> anyhow::Result<()> {
+    let mut told = nodes.look().await;
+    told.retain(|told| !told.is_departed);
+    if !yes {
+        prompt::confirm(&what_sealing_means(&told), "seal")?;
+    }
+    let mut sealed = Vec::new();
+    for node in &told {
+        sealed.push(match &node.status {
+            Ok(status) if status.sealed => {
+                Sealing::of_sealed(&node.address, status.node, nodes.seal(&node.address).await)
+            }
+            Ok(_) => continue,
+            Err(status) if node.is_silent() => Sealing::unreachable(&node.address, status),
+            // The node is not sealed, and may seal the cluster all the same.
+            Err(_) => continue,
+        });
+    }
+    if sealed.len() < told.len() || sealed.is_empty() {
+        let answer = nodes.any(|mut node| async move { node.seal(pb::SealRequest {}).await }).await?;
+        // A serving node answers for all members. Of the nodes that were asked by themselves, the failed ones are left
+        // to that answer.
+        sealed.retain(|one| one.id.is_some() && one.error.is_empty());
+        let others = answer.nodes.into_iter().filter(|node| sealed.iter().all(|one| one.id != Some(node.id)));
+        let others: Vec<Sealing> = others.map(Sealing::of_open).collect();
+        sealed.extend(others);
+        sealed.sort_by_key(|one| one.id);
+    }
+    let json: Vec<Value> = sealed.iter().map(Sealing::json).collect();
+    output.print(&json!({ "nodes": json }), |out| sealed.iter().try_for_each(|one| writeln!(out, "{}", one.text())))?;
+    let failed = sealed.iter().filter(|one| !one.error.is_empty()).count();
+    anyhow::ensure!(failed == 0, "{failed} of the nodes could not be sealed");
+    Ok(())
+}
+
+/// The warning that a person reads before the whole cluster is sealed.
+fn what_sealing_means(told: &[Told]) -> String {
+    let statuses = || told.iter().filter_map(|told| told.status.as_ref().ok());
+    let providers = statuses().map(|status| &status.providers).find(|providers| !providers.is_empty());
+    let ways = providers.into_iter().flatten().filter_map(|provider| match provider.kind() {
+        pb::ProviderKind::Passphrase => Some("`conclave operator unseal --with-passphrase`"),
+        pb::ProviderKind::Shamir => Some("`conclave operator unseal --with-shares`"),
+        pb::ProviderKind::Keyfile | pb::ProviderKind::Pkcs11 => Some("`conclave operator unseal`"),
+        pb::ProviderKind::Unspecified => None,
+    });
+    let mut ways: Vec<&str> = ways.collect();
+    ways.sort_unstable();
+    ways.dedup();
+    let ways = if ways.is_empty() { "`conclave operator unseal`".to_owned() } else { ways.join(" or ") };
+    format!("This seals the whole cluster (nodes: {}). It serves nobody until {ways} has opened it again.", told.len())
+}
+
+/// The result of sealing one node.
+struct Sealing {
+    /// Unknown where it does not answer.
+    id: Option<u64>,
+    address: Option<String>,
+    /// True if the node was sealed before.
+    was_sealed: bool,
+    /// Empty where it is sealed by an operator from now on.
+    error: String,
+}
+
+impl Sealing {
+    fn of_open(node: pb::NodeSealed) -> Self {
+        Self { id: Some(node.id), address: None, was_sealed: false, error: node.error }
+    }
+
+    fn of_sealed(address: &str, id: u64, answer: Result<pb::SealResponse, Status>) -> Self {
+        let error = match answer {
+            Ok(answer) => answer.nodes.into_iter().map(|node| node.error).collect(),
+            Err(status) => status.message().to_owned(),
+        };
+        Self { id: Some(id), address: Some(address.to_owned()), was_sealed: true, error }
+    }
+
+    fn unreachable(address: &str, status: &Status) -> Self {
+        Self { id: None, address: Some(address.to_owned()), was_sealed: false, error: status.message().to_owned() }
+    }
+
+    fn json(&self) -> Value {
+        json!({
+            "id": self.id,
+            "endpoint": self.address,
+            "sealed": self.was_sealed || self.error.is_empty(),
+            "was_sealed": self.was_sealed,
+            "error": none_if_empty(&self.error),
+        })
+    }
+
+    fn text(&self) -> String {
+        let name = match (self.id, &self.address) {
+            (Some(id), _) => format!("node {id}"),
+            (None, Some(address)) => address.clone(),
+            (None, None) => "a node".to_owned(),
+        };
+        match (self.error.as_str(), self.was_sealed) {
+            ("", true) => format!("{name}: was sealed already, and stays so until an operator unseals it"),
+            ("", false) => format!("{name}: sealed"),
+            (error, true) => format!("{name}: is sealed, but may unseal itself: {error}"),
+            (error, false) => format!("{name}: {error}"),
+        }
+    }
+}
+
+/// New shares beside the old ones, which go only after enough of the new ones were typed in. If a step fails, one of
+/// the two sets is good, and the command names the providers.
+async fn rekey(
+    nodes: &Nodes,
+    (shares, threshold): (u8, u8),
+    replaces: Option<String>,
+    attended: AttendedArgs,
+    output: Output,
+) -> anyhow::Result<()> {
+    let is_old = |provider: &pb::Provider| match &replaces {
+        Some(id) => provider.id == *id,
+        None => provider.kind() == pb::ProviderKind::Shamir,
+    };
+    let known = nodes.providers().await?;
+    let mut old = known.iter().filter(|provider| is_old(provider));
+    let (Some(old), None) = (old.next().cloned(), old.next()) else {
+        let which = "which shares? Name their provider with --replaces; `conclave operator provider list` shows them";
+        return Err(Usage(which.to_owned()).into());
+    };
+    let add = pb::AddProvider { provider: Some(new_shares(shares, threshold)), ..pb::AddProvider::default() };
+    let add = Change::AddProvider(add);
+    let changed = nodes.change(add, credentials(nodes, attended, Wanted::OneSet).await?).await?;
+    // By their ids alone: nodes of two versions do not tell the same of them.
+    let is_known = |provider: &&pb::Provider| known.iter().any(|one| one.id == provider.id);
+    let new = changed.providers.iter().find(|provider| !is_known(provider)).cloned();
+    let new = new.context("the cluster does not say which provider is new")?;
+    let both_count = format!(
+        "the new shares were not typed in, so the old ones stay beside them: {}, and the new {}. Both are good; `conclave \
+         operator provider remove ID` takes one away",
+        provider_text(&old),
+        provider_text(&new)
+    );
+    prompt::if_interrupted(Some(both_count.clone()));
+    display::changed(&changed, output)?;
+    drop(changed);
+
+    let wanted = usize::from(threshold);
+    prompt::tell(&format!("To show that they were kept, type in {wanted} of the new shares. The old ones go then."))?;
+    let mut typed_in = Vec::with_capacity(wanted);
+    let mut shares = Shares::of([new.id.as_str()]);
+    while typed_in.len() < wanted {
+        typed_in.push(shares.next()?.with_context(|| both_count.clone())?);
+    }
+    let given = || typed_in.iter().map(|share| credential(Credential::Share(share.to_string()))).collect::<Vec<_>>();
+    let reports = nodes.verify(given()).await?;
+    let report = reports.iter().find(|report| report.provider.as_ref().is_some_and(|provider| provider.id == new.id));
+    match report.map(|report| report.error.as_str()) {
+        Some("") => {}
+        Some(error) => anyhow::bail!("the new shares do not open the root key ({error}); {} stays", old.id),
+        None => anyhow::bail!("provider {} is gone", new.id),
+    }
+    let under_way = "the old shares were about to go: `conclave operator provider list` shows which ones count";
+    prompt::if_interrupted(Some(under_way.to_owned()));
+    let changed = nodes.change(Change::RemoveProvider(old), given()).await?;
+    prompt::if_interrupted(None);
+    display::changed(&changed, output)
+}
+
+fn credential(credential: Credential) -> pb::Credential {
+    pb::Credential { credential: Some(credential) }
+}
+
+/// The number of sets of shares that a command can use.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Wanted {
+    /// The set of any provider: one set opens the root key.
+    OneSet,
+    /// The sets of all providers.
+    EachSet,
+}
+
+/// Asks for what the command line says that there is.
+async fn credentials(nodes: &Nodes, attended: AttendedArgs, wanted: Wanted) -> anyhow::Result<Vec<pb::Credential>> {
+    let mut credentials = Vec::new();
+    for _ in 0..attended.with_passphrase {
+        credentials.push(credential(Credential::Passphrase(std::mem::take(&mut *prompt::passphrase()?))));
+    }
+    if attended.with_shares {
+        let providers = nodes.providers().await?;
+        let sets = providers.iter().filter(|provider| provider.kind() == pb::ProviderKind::Shamir).count();
+        let sets = if wanted == Wanted::EachSet { sets.max(1) } else { 1 };
+        let mut shares = Shares::of(providers.iter().map(|provider| provider.id.as_str()));
+        while !shares.are_enough_for(sets)
+            && let Some(mut share) = shares.next()?
+        {
+            credentials.push(credential(Credential::Share(std::mem::take(&mut *share))));
+        }
+    }
+    Ok(credentials)
+}

@@ -1,0 +1,177 @@
+//! `conclave secret access` and `conclave secret unused`: the users of secrets, and secrets without any.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, SystemTime};
+
+use client::audit::Event;
+use client::{Client, ListSecrets};
+use serde_json::json;
+
+use super::{date, date_of_second};
+use crate::commands::audit::args::EventArgs;
+use crate::commands::audit::{covers, each, members};
+use crate::output::{Output, Table, stdio};
+
+/// Shown for a read whose record does not name the version.
+const UNKNOWN_VERSION: &str = "-";
+
+/// The reads of one caller.
+struct Reader {
+    name: String,
+    /// Version that the last read gave.
+    version_id: String,
+    last_read: String,
+    reads: u64,
+}
+
+/// Shows the callers that have read a secret, with the version that each has. A caller without the current version is
+/// told apart, because a change of the old password would shut it out.
+pub(crate) async fn access(client: &Client, secret_id: &str, since: Duration, output: Output) -> anyhow::Result<()> {
+    let described = client.describe_secret(secret_id).await?;
+    let events = |event: &str, resource: &str| EventArgs {
+        event: Some(event.to_owned()),
+        resource: Some(resource.to_owned()),
+        since: Some(since),
+        ..EventArgs::default()
+    };
+    let mut readers = BTreeMap::new();
+    each(client, &events("GetSecretValue", &described.arn), |event| count(&mut readers, &event)).await?;
+    // A replica serves the same values, and its reads are recorded in its own region.
+    let replicas = described.replication_status.iter().map(|replica| &replica.region);
+    for region in replicas.chain(&described.primary_region) {
+        let arn = in_region(&described.arn, region);
+        if arn != described.arn {
+            each(&client.with_region(region)?, &events("GetSecretValue", &arn), |event| count(&mut readers, &event))
+                .await?;
+        }
+    }
+    // A backup may hold the secret under an earlier ARN, which differs in its random suffix.
+    let stem = described.arn.rsplit_once('-').map_or(described.arn.as_str(), |(stem, _)| stem);
+    let recovered = |event: Event| {
+        let is_source = |name: &str| name.starts_with(stem) || name == described.name;
+        if event.resources.first().is_some_and(|source| is_source(&source.resource_name)) {
+            count(&mut readers, &event);
+        }
+    };
+    each(client, &events("RecoverSecret", &described.name), recovered).await?;
+    let complete = covers(client, since).await?;
+    let is_held = |labels: &[String]| labels.iter().any(|label| label == "AWSCURRENT");
+    let current = described.version_ids_to_stages.iter().find(|(_, labels)| is_held(labels)).map(|(id, _)| id);
+    let mut readers: Vec<(String, Reader)> = readers.into_iter().collect();
+    readers.sort_by(|(_, one), (_, other)| other.last_read.cmp(&one.last_read));
+    let is_current = |reader: &Reader| Some(&reader.version_id) == current;
+    let json = readers.iter().map(|(principal, reader)| {
+        json!({
+            "principal": principal,
+            "name": reader.name,
+            "last_read": reader.last_read,
+            "reads": reader.reads,
+            "version_id": reader.version_id,
+            "is_current": is_current(reader),
+        })
+    });
+    let cells = |(_, reader): &(String, Reader)| {
+        let version = match reader.version_id.as_str() {
+            UNKNOWN_VERSION => "unknown",
+            _ if is_current(reader) => "current",
+            _ => "old",
+        };
+        [
+            reader.name.clone(),
+            reader.last_read.clone(),
+            reader.reads.to_string(),
+            version.to_owned(),
+            reader.version_id.clone(),
+        ]
+    };
+    output.print_table(
+        &json!({ "arn": described.arn, "complete": complete, "readers": json.collect::<Vec<_>>() }),
+        || Table::new(["WHO", "LAST READ", "READS", "HAS", "VERSION"]).with(readers.iter().map(cells)),
+        |out| readers.iter().try_for_each(|reader| stdio::write_fields(out, &cells(reader))),
+    )
+}
+
+/// Returns the ARN with another region.
+fn in_region(arn: &str, region: &str) -> String {
+    let parts = arn.splitn(5, ':').enumerate().map(|(index, part)| if index == 3 { region } else { part });
+    parts.collect::<Vec<_>>().join(":")
+}
+
+/// Counts an event if its caller has received the value, or may have. The events of one search come newest first.
+fn count(readers: &mut BTreeMap<String, Reader>, event: &Event) {
+    let members = members(event);
+    if members["errorCode"].as_str().is_some_and(|code| code != "OutcomeUnknown") {
+        return;
+    }
+    let (name, details) = (audit::caller_name(&members), &members["additionalEventData"]);
+    let identity = &members["userIdentity"];
+    let principal = identity["arn"].as_str().or(identity["principalId"].as_str()).unwrap_or(&name).to_owned();
+    let time = members["eventTime"].as_str().unwrap_or_default();
+    let new = Reader { name, version_id: String::new(), last_read: String::new(), reads: 0 };
+    let reader = readers.entry(principal).or_insert(new);
+    if reader.last_read.as_str() < time {
+        time.clone_into(&mut reader.last_read);
+        details["versionId"].as_str().unwrap_or(UNKNOWN_VERSION).clone_into(&mut reader.version_id);
+    }
+    reader.reads += details["count"].as_u64().unwrap_or(1);
+}
+
+/// Lists the secrets that nobody has read for so many days. A secret that is younger counts as used.
+pub(crate) async fn unused(client: &Client, days: u32, output: Output) -> anyhow::Result<()> {
+    let age = Duration::from_secs(u64::from(days) * 86_400);
+    let limit = SystemTime::now().checked_sub(age).unwrap_or(SystemTime::UNIX_EPOCH);
+    let mut found = Vec::new();
+    let mut next_token = None;
+    loop {
+        let mut request = ListSecrets::default().sort_by("name");
+        if let Some(token) = next_token {
+            request = request.next_token(token);
+        }
+        let page = client.list_secrets(request).await?;
+        let unused =
+            page.secrets.into_iter().filter(|secret| secret.last_accessed_date.unwrap_or(secret.created_date) < limit);
+        found.extend(unused);
+        next_token = page.next_token;
+        if next_token.is_none() {
+            break;
+        }
+    }
+    let json = found.iter().map(|secret| {
+        json!({ "name": secret.name, "arn": secret.arn, "last_accessed_date": secret.last_accessed_date.map(date) })
+    });
+    output.print_table(
+        &json!({ "secrets": json.collect::<Vec<_>>() }),
+        || {
+            let last = |at: Option<SystemTime>| at.map_or_else(|| "never".to_owned(), date_of_second);
+            let rows = found.iter().map(|secret| [secret.name.clone(), last(secret.last_accessed_date)]);
+            Table::new(["NAME", "LAST READ"]).with(rows)
+        },
+        |out| found.iter().try_for_each(|secret| writeln!(out, "{}", secret.name)),
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn read_counts_unless_it_certainly_failed() {
+        let mut readers = BTreeMap::new();
+        for (time, error, version) in [
+            ("2", None, Some("v2")),
+            ("1", Some("OutcomeUnknown"), None),
+            ("4", Some("AccessDenied"), None),
+            ("0", None, None),
+        ] {
+            let record = json!({
+                "userIdentity": {"type": "Root", "arn": "arn"},
+                "eventTime": time,
+                "errorCode": error,
+                "additionalEventData": {"versionId": version},
+            });
+            count(&mut readers, &Event { cloud_trail_event: record.to_string(), ..Event::default() });
+        }
+        let Reader { version_id, last_read, reads, .. } = &readers["arn"];
+        assert_eq!((version_id.as_str(), last_read.as_str(), *reads), ("v2", "2", 3));
+    }
+}

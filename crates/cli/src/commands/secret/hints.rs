@@ -1,0 +1,122 @@
+//! Advice for failures of requests on a secret: names that are near, and the command that helps.
+//!
+//! Advice costs another request, and tells no more than the caller may see.
+
+use client::{Client, ErrorCode, ListSecrets, SecretDescription};
+use types::edit_distance;
+
+use super::day;
+use crate::commands::connect;
+use crate::connection::Connection;
+use crate::error::with_hint;
+
+/// Names that are compared with the one that was typed.
+const COMPARED: i32 = 100;
+/// Names that are offered.
+const OFFERED: usize = 3;
+
+/// The same error, with advice if there is any.
+pub(crate) async fn on_secret(error: anyhow::Error, secret_id: &str, connection: &Connection) -> anyhow::Error {
+    let Some(failure) = error.downcast_ref::<client::Error>() else { return error };
+    let text = failure.to_string();
+    let hint = match failure.code() {
+        Some(ErrorCode::ResourceNotFound) if text.contains("specified secret value") => {
+            Some(format!("`conclave secret versions {secret_id} --include-deprecated` lists the versions"))
+        }
+        Some(ErrorCode::ResourceNotFound) if text.contains("specified secret") => {
+            Some(not_found(secret_id, connection).await)
+        }
+        Some(ErrorCode::InvalidRequest) if text.contains("marked for deletion") => {
+            Some(in_deletion(secret_id, connection).await)
+        }
+        Some(ErrorCode::OutcomeUnknown) => {
+            Some(format!("it may have been done: `conclave secret describe {secret_id}` shows it"))
+        }
+        _ => None,
+    };
+    match hint {
+        Some(hint) => with_hint(error, hint),
+        None => error,
+    }
+}
+
+async fn not_found(secret_id: &str, connection: &Connection) -> String {
+    let region = connection.region.as_deref().unwrap_or("the cluster's first region");
+    let near = match connect(connection) {
+        Ok(client) => near(secret_id, &client).await,
+        Err(_) => Vec::new(),
+    };
+    match near.is_empty() {
+        true => format!("there is no secret {secret_id} in {region}; `conclave secret list` shows all"),
+        false => format!("there is no secret {secret_id} in {region}; near it: {}", near.join(", ")),
+    }
+}
+
+/// Names like the one that was typed, the nearest first.
+async fn near(typed: &str, client: &Client) -> Vec<String> {
+    for prefix in prefixes(typed) {
+        let request = ListSecrets::default().sort_by("name").max_results(COMPARED).filter("name", [prefix]);
+        // The caller may not be allowed to list.
+        let Ok(page) = client.list_secrets(request).await else { break };
+        let near = nearest(typed, page.secrets.into_iter().map(|secret| secret.name));
+        if !near.is_empty() {
+            return near;
+        }
+    }
+    Vec::new()
+}
+
+/// Beginnings of a name that are probably right: its first half, then its folder or its first letter.
+fn prefixes(typed: &str) -> impl Iterator<Item = &str> {
+    let half = typed.char_indices().nth(typed.chars().count() / 2).map_or(0, |(place, _)| place);
+    let folder = typed.rfind('/').map_or(1, |place| place + 1);
+    [typed.get(..half), typed.get(..folder)].into_iter().flatten().filter(|prefix| !prefix.is_empty())
+}
+
+fn nearest(typed: &str, names: impl Iterator<Item = String>) -> Vec<String> {
+    let most = 1 + typed.chars().count() / 4;
+    let distance = |name: &String| {
+        let is_longer = name.starts_with(typed);
+        if is_longer { 1 } else { edit_distance::slips(&typed.to_lowercase(), &name.to_lowercase()) }
+    };
+    let mut near: Vec<(usize, String)> =
+        names.map(|name| (distance(&name), name)).filter(|(distance, _)| *distance <= most).collect();
+    near.sort_unstable();
+    near.into_iter().take(OFFERED).map(|(_, name)| name).collect()
+}
+
+async fn in_deletion(secret_id: &str, connection: &Connection) -> String {
+    let described = match connect(connection) {
+        Ok(client) => client.describe_secret(secret_id).await.ok(),
+        Err(_) => None,
+    };
+    let since = match described {
+        Some(SecretDescription { deleted_date: Some(at), .. }) => format!("it was deleted on {}; ", day(at)),
+        _ => String::new(),
+    };
+    format!("{since}`conclave secret restore {secret_id}` brings it back until its recovery window ends")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_nearest_names_come_first() {
+        let names = ["prod/db", "prod/db-2", "prod/dev", "stage/db"];
+        let near = |typed: &str| nearest(typed, names.iter().map(|name| (*name).to_owned()));
+        assert_eq!(near("prod/bd"), ["prod/db"]);
+        assert_eq!(near("Prod/DB"), ["prod/db", "prod/db-2", "prod/dev"]);
+        assert_eq!(near("prod/"), ["prod/db", "prod/db-2", "prod/dev"]);
+        assert!(near("web").is_empty());
+    }
+
+    #[test]
+    fn a_listing_begins_with_what_is_probably_right() {
+        let of = |typed: &'static str| prefixes(typed).collect::<Vec<_>>();
+        assert_eq!(of("prod/db"), ["pro", "prod/"]);
+        assert_eq!(of("nope"), ["no", "n"]);
+        assert_eq!(of("ä"), [""; 0]);
+        assert_eq!(of(""), [""; 0]);
+    }
+}

@@ -1,0 +1,127 @@
+//! `conclave secret history`, `diff` and `rollback`: versions by their numbers.
+
+use std::time::SystemTime;
+
+use anyhow::Context;
+use client::console::{DescribeSecretHistoryRequest, NumberedVersion};
+use client::identity::Timestamp;
+use client::{Client, GetSecretValue, UpdateSecretVersionStage};
+use difference::{Change, Part};
+use serde_json::json;
+use types::report::Usage;
+use types::shell::quoted;
+
+use super::date_of_second;
+use crate::error::Different;
+use crate::output::{Output, Table};
+
+const CURRENT: &str = "AWSCURRENT";
+
+async fn versions(client: &Client, secret_id: &str) -> anyhow::Result<Vec<NumberedVersion>> {
+    let request = DescribeSecretHistoryRequest { secret_id: secret_id.to_owned() };
+    Ok(client.console().describe_secret_history(request).await?.versions)
+}
+
+fn numbered<'v>(versions: &'v [NumberedVersion], secret_id: &str, number: u64) -> anyhow::Result<&'v NumberedVersion> {
+    let found = versions.iter().find(|version| version.number == number);
+    found.with_context(|| {
+        format!("{secret_id} has no version {number}: `conclave secret history {}` lists them", quoted(secret_id))
+    })
+}
+
+fn date(at: Option<Timestamp>) -> Option<String> {
+    SystemTime::try_from(at?).ok().map(date_of_second)
+}
+
+pub(crate) async fn list(client: &Client, secret_id: String, output: Output) -> anyhow::Result<()> {
+    let versions = versions(client, &secret_id).await?;
+    let json = versions.iter().map(|version| {
+        json!({
+            "Number": version.number,
+            "VersionId": version.version_id,
+            "VersionStages": version.version_stages,
+            "CreatedDate": date(version.created_date),
+            "CreatedBy": version.created_by,
+            "LastAccessedDate": date(version.last_accessed_date),
+        })
+    });
+    let row = |version: &NumberedVersion| {
+        let read = date(version.last_accessed_date).and_then(|date| Some(format!("read {}", date.get(..10)?)));
+        let labels = Some(version.version_stages.join(",")).filter(|labels| !labels.is_empty());
+        let cells =
+            [Some(version.number.to_string()), date(version.created_date), version.created_by.clone(), labels, read];
+        cells.map(|cell| cell.unwrap_or_else(|| "-".to_owned()))
+    };
+    let table = Table::new([""; 5]).with(versions.iter().map(row));
+    output.print(&json!({ "Versions": json.collect::<Vec<_>>() }), |out| table.write_rows(out))
+}
+
+/// The changes between two versions of a secret, or between the current values of two secrets.
+pub(crate) async fn changes(client: &Client, secret_id: &str, others: &[String]) -> anyhow::Result<Vec<Change>> {
+    let own = || GetSecretValue::new(secret_id);
+    let (from, to) = match others {
+        [] => (own().version_stage("AWSPREVIOUS"), own()),
+        [other] => (own(), GetSecretValue::new(other)),
+        [from, to, ..] => {
+            let number = |text: &str| {
+                text.parse().map_err(|_| Usage("give two numbers of versions, or one other secret".to_owned()))
+            };
+            let (from, to, versions) = (number(from)?, number(to)?, versions(client, secret_id).await?);
+            let version =
+                |number| numbered(&versions, secret_id, number).map(|version| own().version_id(&version.version_id));
+            (version(from)?, version(to)?)
+        }
+    };
+    Ok(difference::between(&text(client, from).await?, &text(client, to).await?))
+}
+
+/// A value as a text; a binary one in hexadecimal digits.
+async fn text(client: &Client, request: GetSecretValue) -> anyhow::Result<Part> {
+    let value = client.get_secret_value(request).await?.value;
+    Ok(value.expose_str().map_or_else(|| hex::encode(value.expose_bytes()), str::to_owned).into())
+}
+
+pub(crate) fn print_changes(changes: &[Change], reveal: bool, exit_code: bool, output: Output) -> anyhow::Result<()> {
+    let shown = |part: &Option<Part>| part.as_ref().filter(|_| reveal).map(|part| part.to_string());
+    let json = changes.iter().map(|change| {
+        json!({ "Place": change.place, "Change": change.kind().1, "Before": shown(&change.before), "After": shown(&change.after) })
+    });
+    let row = |change: &Change| {
+        let (sign, word) = change.kind();
+        let parts: Vec<_> =
+            [&change.before, &change.after].into_iter().filter_map(shown).map(|part| json!(part).to_string()).collect();
+        [format!("{sign} {}", change.place), if reveal { parts.join(" -> ") } else { word.to_owned() }]
+    };
+    let table = Table::new([""; 2]).with(changes.iter().map(row));
+    output.print(&json!({ "Changes": json.collect::<Vec<_>>() }), |out| table.write_rows(out))?;
+    if exit_code && !changes.is_empty() { Err(Different.into()) } else { Ok(()) }
+}
+
+/// Moves AWSCURRENT to a version, unless somebody has moved it since the versions were read.
+pub(crate) async fn roll_back(
+    client: &Client,
+    secret_id: &str,
+    to: u64,
+    label_only: bool,
+    output: Output,
+) -> anyhow::Result<()> {
+    let versions = versions(client, secret_id).await?;
+    let wanted = numbered(&versions, secret_id, to)?;
+    let current = versions.iter().find(|version| version.version_stages.iter().any(|label| label == CURRENT));
+    let mut request = UpdateSecretVersionStage::new(secret_id, CURRENT).move_to_version_id(&wanted.version_id);
+    if let Some(current) = current.filter(|current| current.number != to) {
+        let is_rotated =
+            !label_only && client.describe_secret(secret_id).await?.rotation.is_some_and(|rotation| rotation.enabled);
+        anyhow::ensure!(
+            !is_rotated,
+            "{secret_id} is rotated, and the database has the password of version {}: `conclave secret rotation {} --rollback` changes both \
+             while a rotation is unfinished, and `--label-only` moves the label alone",
+            current.number,
+            quoted(secret_id)
+        );
+        request = request.remove_from_version_id(&current.version_id);
+    }
+    let changed = client.update_secret_version_stage(request).await?;
+    let json = json!({ "ARN": changed.arn, "Name": changed.name, "Number": to, "VersionId": wanted.version_id });
+    output.print_done(&json, &format!("version {to} of {} is the current one", changed.name), &wanted.version_id)
+}

@@ -1,0 +1,686 @@
+//! `conclave secret`.
+
+mod access;
+pub(crate) mod args;
+mod hints;
+mod history;
+pub(crate) mod policy;
+pub(crate) mod policy_args;
+mod replication;
+mod rotation;
+mod rotation_args;
+mod watch;
+
+use std::collections::BTreeMap;
+use std::io::{self, IsTerminal, Write};
+use std::pin::Pin;
+use std::time::SystemTime;
+
+use anyhow::Context;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use client::{
+    ChangedSecret, Client, CreateSecret, DeleteSecret, GetRandomPassword, GetSecretValue, ListSecretVersionIds,
+    ListSecrets, PutSecretValue, Secret, SecretDescription, SecretValue, UpdateSecret, UpdateSecretVersionStage,
+    VersionDescription,
+};
+use serde_json::value::RawValue;
+use serde_json::{Map, Value, json};
+use types::Plaintext;
+use types::report::Usage;
+
+use self::args::{PasswordArgs, SecretCommand, ValueArgs};
+use super::cluster::resume;
+use super::{block_on, connect, connect_for};
+use crate::error::with_hint;
+use crate::input::value;
+use crate::output::{Output, Table, stdio};
+use crate::prompt;
+
+const NOTHING_TO_CHANGE: &str = "what is to change? Give --description, --kms-key-id or --from-file";
+
+/// Runs a command on secrets. JSON answers have the member names of the AWS API; dates are RFC 3339.
+pub(crate) fn run(command: SecretCommand, output: Output) -> anyhow::Result<()> {
+    let secret = command.secret().map(|(secret_id, connection)| (secret_id.clone(), connection.clone()));
+    block_on(async move {
+        match (answer(command, output).await, secret) {
+            (Err(error), Some((secret_id, connection))) => Err(hints::on_secret(error, &secret_id, &connection).await),
+            (done, _) => done,
+        }
+    })
+}
+
+fn answer(command: SecretCommand, output: Output) -> Pin<Box<dyn Future<Output = anyhow::Result<()>>>> {
+    Box::pin(async move {
+        match command {
+            SecretCommand::Create {
+                name,
+                description,
+                kms_key_id,
+                tags,
+                replica_regions,
+                no_value,
+                client_request_token,
+                value,
+                connection,
+            } => {
+                let mut request = CreateSecret::new(name);
+                if let Some(description) = description {
+                    request = request.description(description);
+                }
+                if let Some(kms_key_id) = kms_key_id {
+                    request = request.kms_key_id(kms_key_id);
+                }
+                for tag in &tags {
+                    let (key, value) = pair(tag)?;
+                    request = request.tag(key, value);
+                }
+                for region in replica_regions {
+                    request = request.replica_region(region);
+                }
+                if let Some(token) = client_request_token {
+                    request = request.client_request_token(token);
+                }
+                request = match no_value {
+                    true => {
+                        value::refuse_on_command_line(&value.refused)?;
+                        request
+                    }
+                    false => request.value(read_value(&value)?),
+                };
+                create(&connect(&connection)?, request, output).await
+            }
+            SecretCommand::Get { secret_id, version_id, version_stage, field, freshness, connection } => {
+                let mut request = GetSecretValue::new(secret_id);
+                if let Some(version_id) = version_id {
+                    request = request.version_id(version_id);
+                }
+                if let Some(version_stage) = version_stage {
+                    request = request.version_stage(version_stage);
+                }
+                get(&connect_for(&connection, freshness)?, request, field.as_deref(), output).await
+            }
+            SecretCommand::Put { secret_id, version_stages, client_request_token, value, connection } => {
+                let mut request = PutSecretValue::new(secret_id, read_value(&value)?);
+                for label in version_stages {
+                    request = request.version_stage(label);
+                }
+                if let Some(token) = client_request_token {
+                    request = request.client_request_token(token);
+                }
+                put(&connect(&connection)?, request, output).await
+            }
+            SecretCommand::Describe { secret_id, freshness, connection } => {
+                let description = connect_for(&connection, freshness)?.describe_secret(secret_id).await?;
+                output.print(&description_json(&description), |out| describe(out, &description))
+            }
+            SecretCommand::List { name, tags, search, long, include_planned_deletion, freshness, connection } => {
+                let client = connect_for(&connection, freshness)?;
+                let mut request = ListSecrets::default().sort_by("name");
+                if let Some(prefix) = name {
+                    request = request.filter("name", [prefix]);
+                }
+                if let Some(words) = search {
+                    request = request.filter("all", [words]);
+                }
+                if include_planned_deletion {
+                    request = request.include_planned_deletion();
+                }
+                list(&client, request, &tags, long, output).await
+            }
+            SecretCommand::Access { secret_id, since, connection } => {
+                access::access(&connect(&connection)?, &secret_id, since, output).await
+            }
+            SecretCommand::History { secret_id, connection } => {
+                history::list(&connect(&connection)?, secret_id, output).await
+            }
+            SecretCommand::Diff { secret_id, others, reveal, exit_code, connection } => {
+                let changes = history::changes(&connect(&connection)?, &secret_id, &others).await?;
+                history::print_changes(&changes, reveal, exit_code, output)
+            }
+            SecretCommand::Rollback { secret_id, to, label_only, connection } => {
+                history::roll_back(&connect(&connection)?, &secret_id, to, label_only, output).await
+            }
+            SecretCommand::Unused { days, connection } => access::unused(&connect(&connection)?, days, output).await,
+            SecretCommand::Watch { secret_ids, prefixes, after, values, metadata, connection } => {
+                let wanted = watch::Wanted { secret_ids, prefixes, after, values, metadata };
+                watch::watch(&connect(&connection)?, wanted, output).await
+            }
+            SecretCommand::Delete { secret_id, recovery_window_in_days, force, yes, connection } => {
+                if force && !yes {
+                    prompt::confirm(&format!("Nothing brings {secret_id} back from this."), "delete")?;
+                }
+                let mut request = DeleteSecret::new(secret_id);
+                if let Some(days) = recovery_window_in_days {
+                    request = request.recovery_window_in_days(days);
+                }
+                if force {
+                    request = request.force_without_recovery();
+                }
+                delete(&connect(&connection)?, request, force, output).await
+            }
+            SecretCommand::Update {
+                secret_id,
+                description,
+                kms_key_id,
+                from_file,
+                binary,
+                trim,
+                client_request_token,
+                refused,
+                connection,
+            } => {
+                value::refuse_on_command_line(&refused)?;
+                if description.is_none() && kms_key_id.is_none() && from_file.is_none() {
+                    return Err(Usage(NOTHING_TO_CHANGE.to_owned()).into());
+                }
+                let mut request = UpdateSecret::new(secret_id);
+                if let Some(description) = description {
+                    request = request.description(description);
+                }
+                if let Some(kms_key_id) = kms_key_id {
+                    request = request.kms_key_id(kms_key_id);
+                }
+                if from_file.is_some() {
+                    request = request.value(read_value(&ValueArgs { from_file, binary, trim, refused })?);
+                }
+                if let Some(token) = client_request_token {
+                    request = request.client_request_token(token);
+                }
+                update(&connect(&connection)?, request, output).await
+            }
+            SecretCommand::Versions { secret_id, include_deprecated, freshness, connection } => {
+                versions(&connect_for(&connection, freshness)?, &secret_id, include_deprecated, output).await
+            }
+            SecretCommand::Stage {
+                secret_id,
+                version_stage,
+                move_to_version_id,
+                remove_from_version_id,
+                connection,
+            } => {
+                let mut request = UpdateSecretVersionStage::new(secret_id, version_stage);
+                if let Some(version_id) = move_to_version_id {
+                    request = request.move_to_version_id(version_id);
+                }
+                if let Some(version_id) = remove_from_version_id {
+                    request = request.remove_from_version_id(version_id);
+                }
+                print_changed(&connect(&connection)?.update_secret_version_stage(request).await?, "label moved", output)
+            }
+            SecretCommand::Restore { secret_id, connection } => {
+                print_changed(&connect(&connection)?.restore_secret(secret_id).await?, "restored", output)
+            }
+            SecretCommand::Recover { secret_id, at, new_name, connection } => {
+                recover(&connect(&connection)?, &secret_id, at.as_millis(), new_name, output).await
+            }
+            SecretCommand::Tag { secret_id, tags, connection } => {
+                let tags = tags.iter().map(|tag| pair(tag)).collect::<anyhow::Result<Vec<_>>>()?;
+                connect(&connection)?.tag_resource(secret_id.as_str(), tags).await?;
+                output.print_done(&json!({}), &format!("{secret_id}: tagged"), "")
+            }
+            SecretCommand::Untag { secret_id, tag_keys, connection } => {
+                connect(&connection)?.untag_resource(secret_id.as_str(), tag_keys).await?;
+                output.print_done(&json!({}), &format!("{secret_id}: untagged"), "")
+            }
+            SecretCommand::Rotate { secret_id, rotation: args, connection } => {
+                rotation::rotate(&connect(&connection)?, secret_id, args, output).await
+            }
+            SecretCommand::Rotation { secret_id, progress, connection } => {
+                rotation::progress(&connect(&connection)?, secret_id, progress, output).await
+            }
+            SecretCommand::CancelRotate { secret_id, connection } => {
+                rotation::cancel(&connect(&connection)?, secret_id, output).await
+            }
+            SecretCommand::Replicate { secret_id, regions, force_overwrite, connection } => {
+                replication::replicate(&connect(&connection)?, secret_id, regions, force_overwrite, output).await
+            }
+            SecretCommand::RemoveRegions { secret_id, regions, connection } => {
+                replication::remove(&connect(&connection)?, secret_id, regions, output).await
+            }
+            SecretCommand::StopReplication { secret_id, connection } => {
+                replication::stop(&connect(&connection)?, secret_id, output).await
+            }
+            SecretCommand::Policy(command) => policy::run(command, output).await,
+            SecretCommand::RandomPassword { password, connection } => {
+                random_password(&connect(&connection)?, password, output).await
+            }
+        }
+    })
+}
+
+/// A tag as it stands on the command line.
+pub(super) fn pair(tag: &str) -> anyhow::Result<(&str, &str)> {
+    tag.split_once('=').ok_or_else(|| Usage(format!("the tag {tag} is not KEY=VALUE")).into())
+}
+
+fn read_value(args: &ValueArgs) -> anyhow::Result<SecretValue> {
+    let bytes: Plaintext = value::read(args)?;
+    if args.binary {
+        return Ok(SecretValue::binary(bytes.expose_secret()));
+    }
+    SecretValue::string_from_utf8(bytes.expose_secret())
+        .map_err(|_| Usage("the value is not UTF-8 text; give --binary".to_owned()).into())
+}
+
+async fn create(client: &Client, request: CreateSecret, output: Output) -> anyhow::Result<()> {
+    let created = client.create_secret(request).await?;
+    let mut json = json!({ "ARN": created.arn, "Name": created.name });
+    if let Some(version) = &created.version_id {
+        json["VersionId"] = json!(version);
+    }
+    if !created.replication_status.is_empty() {
+        json["ReplicationStatus"] = replication::statuses_json(&created.replication_status);
+    }
+    let is_for_a_person = output.is_for_a_person();
+    output.print(&json, |out| {
+        if is_for_a_person {
+            writeln!(out, "{}: created", created.name)?;
+        } else {
+            writeln!(out, "{}", created.arn)?;
+        }
+        for status in &created.replication_status {
+            writeln!(out, "{} {}: {}", status.region, status.status, status.status_message)?;
+        }
+        Ok(())
+    })
+}
+
+async fn get(client: &Client, request: GetSecretValue, field: Option<&str>, output: Output) -> anyhow::Result<()> {
+    let secret = client.get_secret_value(request).await?;
+    match (field, output) {
+        (Some(field), Output::Json) => output.print(&member(&secret, field)?, |_| Ok(())),
+        (Some(field), _) => {
+            let raw = member(&secret, field)?.get();
+            print_value(&SecretValue::string(serde_json::from_str::<String>(raw).unwrap_or_else(|_| raw.to_owned())))
+        }
+        (None, Output::Json) => print_secret_json(&secret),
+        (None, _) => print_value(&secret.value),
+    }
+}
+
+/// A member of a value that is a JSON object, as it is written there.
+fn member<'a>(secret: &'a Secret, field: &str) -> anyhow::Result<&'a RawValue> {
+    let text = secret.value.expose_str().unwrap_or_default();
+    // An error of the parser could quote the value.
+    let Ok(mut members) = serde_json::from_str::<BTreeMap<String, &RawValue>>(text) else {
+        anyhow::bail!("the value of {} is no JSON object, so it has no field {field}", secret.name);
+    };
+    members.remove(field).with_context(|| {
+        let names = members.keys().map(|name| stdio::escape(name)).collect::<Vec<_>>().join(", ");
+        format!("{} has no field {field}; it has {names}", secret.name)
+    })
+}
+
+/// The value byte for byte; on a terminal with a line end behind it.
+///
+/// # Errors
+/// Bytes that are no text, on a terminal.
+pub(super) fn print_value(value: &SecretValue) -> anyhow::Result<()> {
+    let mut out = stdio::raw_stdout();
+    if out.is_terminal() && value.is_binary() && !is_text(value.expose_bytes()) {
+        let text = format!("the value is binary, {} bytes, and a terminal shows no bytes", value.expose_bytes().len());
+        return Err(with_hint(anyhow::Error::msg(text), "write it to a file: `conclave ... > FILE`".to_owned()));
+    }
+    out.write_all(value.expose_bytes())?;
+    if out.is_terminal() {
+        writeln!(out)?;
+    }
+    out.flush()?;
+    Ok(())
+}
+
+fn is_text(bytes: &[u8]) -> bool {
+    str::from_utf8(bytes).is_ok_and(|text| !text.chars().any(|c| c.is_control() && !c.is_whitespace()))
+}
+
+fn print_secret_json(secret: &Secret) -> anyhow::Result<()> {
+    Output::Json.print(&secret_json(secret), |_| Ok(()))
+}
+
+/// A secret with its value, as GetSecretValue answers it.
+pub(super) fn secret_json(secret: &Secret) -> Value {
+    let (member, text) = match secret.value.expose_str() {
+        Some(text) => ("SecretString", text.to_owned()),
+        None => ("SecretBinary", BASE64.encode(secret.value.expose_bytes())),
+    };
+    json!({
+        "ARN": secret.arn,
+        "Name": secret.name,
+        "VersionId": secret.version_id,
+        member: text,
+        "VersionStages": secret.version_stages,
+        "CreatedDate": date(secret.created_date),
+    })
+}
+
+async fn put(client: &Client, request: PutSecretValue, output: Output) -> anyhow::Result<()> {
+    let version = client.put_secret_value(request).await?;
+    let json = json!({
+        "ARN": version.arn,
+        "Name": version.name,
+        "VersionId": version.version_id,
+        "VersionStages": version.version_stages,
+    });
+    let (stages, id) = (version.version_stages.join(","), &version.version_id);
+    output.print_done(&json, &format!("{}: saved as version {id}, {stages}", version.name), &format!("{id} {stages}"))
+}
+
+/// Lists the secrets that the request and the tags choose.
+async fn list(
+    client: &Client,
+    request: ListSecrets,
+    tags: &[String],
+    long: bool,
+    output: Output,
+) -> anyhow::Result<()> {
+    let tags: Vec<(&str, Option<&str>)> = tags
+        .iter()
+        .map(|tag| tag.split_once('=').map_or((tag.as_str(), None), |(key, value)| (key, Some(value))))
+        .collect();
+    // The cluster compares beginnings, and keys apart from values.
+    let request = tags.iter().fold(request, |request, (key, _)| request.filter("tag-key", [*key]));
+    let mut listing = Listing::new(long, output);
+    let mut next_token = None;
+    loop {
+        let request = match next_token {
+            Some(token) => request.clone().next_token(token),
+            None => request.clone(),
+        };
+        let page = client.list_secrets(request).await?;
+        listing.add(page.secrets.iter().filter(|secret| tags.iter().all(|tag| has_tag(secret, *tag))))?;
+        next_token = page.next_token;
+        if next_token.is_none() {
+            return listing.end();
+        }
+    }
+}
+
+fn has_tag(secret: &SecretDescription, (key, value): (&str, Option<&str>)) -> bool {
+    let mut tags = secret.tags.iter().flatten();
+    tags.any(|(its_key, its_value)| its_key == key && value.is_none_or(|value| its_value == value))
+}
+
+/// A list that goes out page by page, as text: nothing grows with the number of secrets.
+struct Listing {
+    output: Output,
+    /// Lines with tabs, for a program that wants more than names.
+    long: bool,
+    table: Table,
+    has_headings: bool,
+    json: Vec<Value>,
+}
+
+impl Listing {
+    fn new(long: bool, output: Output) -> Self {
+        let table = Table::new(["NAME", "CHANGED", "DESCRIPTION"]);
+        Self { output, long, table, has_headings: false, json: Vec::new() }
+    }
+
+    fn add<'a>(&mut self, secrets: impl Iterator<Item = &'a SecretDescription>) -> anyhow::Result<()> {
+        if self.output == Output::Json {
+            self.json.extend(secrets.map(description_json));
+            return Ok(());
+        }
+        let mut out = stdio::stdout();
+        if self.output.is_for_a_person() {
+            self.table.clear();
+            secrets.for_each(|secret| self.table.row(row(secret)));
+            if std::mem::replace(&mut self.has_headings, true) {
+                self.table.write_rows(&mut out)?;
+            } else {
+                self.table.write(&mut out)?;
+            }
+        } else {
+            for secret in secrets {
+                let deleted = if secret.deleted_date.is_some() { "  (scheduled for deletion)" } else { "" };
+                match self.long {
+                    true => stdio::write_fields(&mut out, &row(secret))?,
+                    false => writeln!(out, "{}{deleted}", secret.name)?,
+                }
+            }
+        }
+        Ok(out.flush()?)
+    }
+
+    fn end(self) -> anyhow::Result<()> {
+        match self.output {
+            Output::Json => self.output.print(&json!({ "SecretList": self.json }), |_| Ok(())),
+            Output::Text | Output::Table | Output::Csv => Ok(()),
+        }
+    }
+}
+
+fn row(secret: &SecretDescription) -> [String; 3] {
+    let mut description = secret.description.as_deref().unwrap_or_default().replace(['\t', '\n'], " ");
+    if let Some(at) = secret.deleted_date {
+        description = format!("(deleted on {}) {description}", day(at));
+    }
+    [secret.name.clone(), date_of_second(secret.last_changed_date), description]
+}
+
+async fn delete(client: &Client, request: DeleteSecret, forced: bool, output: Output) -> anyhow::Result<()> {
+    let deleted = client.delete_secret(request).await?;
+    let date = date(deleted.deletion_date);
+    let json = json!({ "ARN": deleted.arn, "Name": deleted.name, "DeletionDate": date });
+    let name = deleted.name;
+    let sentence = match forced {
+        true => format!("{name}: deleted for ever"),
+        false => format!("{name}: deleted; until {date} `conclave secret restore {name}` brings it back"),
+    };
+    output.print_done(&json, &sentence, &format!("{name}: deletion date {date}"))
+}
+
+async fn recover(
+    client: &Client,
+    secret_id: &str,
+    at_ms: u64,
+    new_name: Option<String>,
+    output: Output,
+) -> anyhow::Result<()> {
+    let recovered = client.recover_secret(secret_id, at_ms, new_name).await?;
+    let (at, version) = (resume::moment(recovered.backup_at_ms), &recovered.version_id);
+    let json = json!({
+        "ARN": recovered.arn,
+        "Name": recovered.name,
+        "VersionId": version,
+        "Backup": recovered.backup,
+        "BackupDate": at,
+        "PolicyRestored": recovered.policy_restored,
+    });
+    let policy = if recovered.policy_restored { "; its resource policy was restored" } else { "" };
+    let sentence =
+        format!("{}: saved as version {version}, with the value in the backup of {at}{policy}", recovered.name);
+    output.print_done(&json, &sentence, version)
+}
+
+async fn update(client: &Client, request: UpdateSecret, output: Output) -> anyhow::Result<()> {
+    let updated = client.update_secret(request).await?;
+    let mut json = json!({ "ARN": updated.arn, "Name": updated.name });
+    if let Some(version) = &updated.version_id {
+        json["VersionId"] = json!(version);
+    }
+    let sentence = match &updated.version_id {
+        Some(version) => format!("{}: saved as version {version}", updated.name),
+        None => format!("{}: updated", updated.name),
+    };
+    output.print_done(&json, &sentence, updated.version_id.as_ref().unwrap_or(&updated.arn))
+}
+
+fn print_changed(changed: &ChangedSecret, how: &str, output: Output) -> anyhow::Result<()> {
+    let json = json!({ "ARN": changed.arn, "Name": changed.name });
+    output.print_done(&json, &format!("{}: {how}", changed.name), &changed.arn)
+}
+
+/// All versions, in the order of creation: a secret has few enough for one answer.
+async fn versions(client: &Client, secret_id: &str, deprecated: bool, output: Output) -> anyhow::Result<()> {
+    let mut versions = Vec::new();
+    let mut next_token = None;
+    let (arn, name) = loop {
+        let mut request = ListSecretVersionIds::new(secret_id);
+        if deprecated {
+            request = request.include_deprecated();
+        }
+        if let Some(token) = next_token {
+            request = request.next_token(token);
+        }
+        let page = client.list_secret_version_ids(request).await?;
+        versions.extend(page.versions);
+        next_token = page.next_token;
+        if next_token.is_none() {
+            break (page.arn, page.name);
+        }
+    };
+    let json = versions.iter().map(version_json).collect::<Value>();
+    let table = || {
+        Table::new(["VERSION", "CREATED", "LABELS"]).with(versions.iter().map(|version| {
+            [version.version_id.clone(), date_of_second(version.created_date), version.version_stages.join(", ")]
+        }))
+    };
+    output.print_table(&json!({ "ARN": arn, "Name": name, "Versions": json }), table, |out| {
+        for version in &versions {
+            let line =
+                format!("{} {} {}", version.version_id, date(version.created_date), version.version_stages.join(","));
+            writeln!(out, "{}", line.trim_end())?;
+        }
+        Ok(())
+    })
+}
+
+fn version_json(version: &VersionDescription) -> Value {
+    let mut json = json!({
+        "VersionId": version.version_id,
+        "CreatedDate": date(version.created_date),
+        "KmsKeyIds": version.kms_key_ids,
+    });
+    if !version.version_stages.is_empty() {
+        json["VersionStages"] = json!(version.version_stages);
+    }
+    if let Some(accessed) = version.last_accessed_date {
+        json["LastAccessedDate"] = json!(date(accessed));
+    }
+    json
+}
+
+async fn random_password(client: &Client, args: PasswordArgs, output: Output) -> anyhow::Result<()> {
+    let mut request = GetRandomPassword::default();
+    if let Some(length) = args.password_length {
+        request = request.password_length(length);
+    }
+    if let Some(characters) = args.exclude_characters {
+        request = request.exclude_characters(characters);
+    }
+    if args.exclude_numbers {
+        request = request.exclude_numbers();
+    }
+    if args.exclude_punctuation {
+        request = request.exclude_punctuation();
+    }
+    if args.exclude_uppercase {
+        request = request.exclude_uppercase();
+    }
+    if args.exclude_lowercase {
+        request = request.exclude_lowercase();
+    }
+    if args.include_space {
+        request = request.include_space();
+    }
+    if args.no_require_each_included_type {
+        request = request.require_each_included_type(false);
+    }
+    let password = client.get_random_password(request).await?;
+    match output {
+        Output::Json => output.print(&json!({ "RandomPassword": password.expose_str() }), |_| Ok(())),
+        Output::Text | Output::Table | Output::Csv => print_value(&password),
+    }
+}
+
+fn describe(out: &mut dyn Write, secret: &SecretDescription) -> io::Result<()> {
+    writeln!(out, "name         {}", secret.name)?;
+    writeln!(out, "arn          {}", secret.arn)?;
+    if let Some(description) = &secret.description {
+        writeln!(out, "description  {description}")?;
+    }
+    for (key, value) in secret.tags.iter().flatten() {
+        writeln!(out, "tag          {key}={value}")?;
+    }
+    writeln!(out, "created      {}", date(secret.created_date))?;
+    writeln!(out, "changed      {}", date(secret.last_changed_date))?;
+    if let Some(deleted) = secret.deleted_date {
+        writeln!(out, "deletion     {}", date(deleted))?;
+    }
+    if let Some(region) = &secret.primary_region {
+        writeln!(out, "primary      {region}")?;
+    }
+    for status in &secret.replication_status {
+        writeln!(out, "replica      {} {}", status.region, status.status)?;
+    }
+    if let Some(rotation) = &secret.rotation {
+        let function = rotation.lambda_arn.as_deref().unwrap_or_default();
+        writeln!(out, "rotation     {} {function}", if rotation.enabled { "on" } else { "off" })?;
+    }
+    if let Some(rotated) = secret.rotation.as_ref().and_then(|rotation| rotation.last_rotated_date) {
+        writeln!(out, "rotated      {}", date(rotated))?;
+    }
+    if let Some(next) = secret.rotation.as_ref().and_then(|rotation| rotation.next_rotation_date) {
+        writeln!(out, "next         {}", date(next))?;
+    }
+    for (version, stages) in &secret.version_ids_to_stages {
+        writeln!(out, "version      {version} {}", stages.join(","))?;
+    }
+    Ok(())
+}
+
+/// A description with the members that are there.
+pub(super) fn description_json(secret: &SecretDescription) -> Value {
+    let mut json = Map::new();
+    let mut member = |name: &str, value: Option<Value>| {
+        if let Some(value) = value {
+            json.insert(name.to_owned(), value);
+        }
+    };
+    member("ARN", Some(json!(secret.arn)));
+    member("Name", Some(json!(secret.name)));
+    member("Description", secret.description.as_ref().map(|text| json!(text)));
+    member("KmsKeyId", secret.kms_key_id.as_ref().map(|text| json!(text)));
+    let tags = secret
+        .tags
+        .as_ref()
+        .map(|tags| tags.iter().map(|(key, value)| json!({ "Key": key, "Value": value })).collect::<Value>());
+    member("Tags", tags);
+    member("CreatedDate", Some(json!(date(secret.created_date))));
+    member("LastChangedDate", Some(json!(date(secret.last_changed_date))));
+    member("LastAccessedDate", secret.last_accessed_date.map(|at| json!(date(at))));
+    member("DeletedDate", secret.deleted_date.map(|at| json!(date(at))));
+    member("PrimaryRegion", secret.primary_region.as_ref().map(|region| json!(region)));
+    let regions = &secret.replication_status;
+    member("ReplicationStatus", (!regions.is_empty()).then(|| replication::statuses_json(regions)));
+    let rotation = secret.rotation.as_ref();
+    member("RotationEnabled", rotation.map(|rotation| json!(rotation.enabled)));
+    member("RotationLambdaARN", rotation.and_then(|rotation| rotation.lambda_arn.as_ref()).map(|arn| json!(arn)));
+    member("RotationRules", rotation.and_then(rotation::rules_json));
+    member("LastRotatedDate", rotation.and_then(|rotation| rotation.last_rotated_date).map(|at| json!(date(at))));
+    member("NextRotationDate", rotation.and_then(|rotation| rotation.next_rotation_date).map(|at| json!(date(at))));
+    let versions = &secret.version_ids_to_stages;
+    member("VersionIdsToStages", (!versions.is_empty()).then(|| json!(versions)));
+    Value::Object(json)
+}
+
+/// The date alone, for people.
+pub(super) fn day(at: SystemTime) -> String {
+    date(at).chars().take_while(|letter| *letter != 'T').collect()
+}
+
+/// The date to the second, for tables.
+pub(super) fn date_of_second(at: SystemTime) -> String {
+    let date = date(at);
+    date.split_once('.').map_or_else(|| date.clone(), |(second, _)| format!("{second}Z"))
+}
+
+/// RFC 3339 in UTC; a moment outside the calendar as its distance from 1970.
+pub(super) fn date(at: SystemTime) -> String {
+    match jiff::Timestamp::try_from(at) {
+        Ok(timestamp) => timestamp.to_string(),
+        Err(_) => format!("{at:?}"),
+    }
+}

@@ -1,0 +1,163 @@
+//! `conclave secret rotate`, `conclave secret rotation` and `conclave secret cancel-rotate`.
+
+use std::io::{self, Write};
+
+use client::{Client, RotateSecret, RotatedSecret, RotationDescription, RotationProgress, RotationReport};
+use serde_json::{Value, json};
+
+use super::date;
+use super::rotation_args::{ProgressArgs, RotationArgs};
+use crate::output::Output;
+
+/// Configures and rotates.
+pub(crate) async fn rotate(
+    client: &Client,
+    secret_id: String,
+    args: RotationArgs,
+    output: Output,
+) -> anyhow::Result<()> {
+    let mut request = RotateSecret::new(secret_id);
+    if let Some(token) = args.client_request_token {
+        request = request.client_request_token(token);
+    }
+    if let Some(arn) = args.rotation_lambda_arn {
+        request = request.rotation_lambda_arn(arn);
+    }
+    if let Some(days) = args.automatically_after_days {
+        request = request.automatically_after_days(days);
+    }
+    if let Some(expression) = args.schedule_expression {
+        request = request.schedule_expression(expression);
+    }
+    if let Some(duration) = args.duration {
+        request = request.duration(duration);
+    }
+    if args.no_rotate_immediately {
+        request = request.not_immediately();
+    }
+    print(&client.rotate_secret(request).await?, output)
+}
+
+/// Ends rotations.
+pub(crate) async fn cancel(client: &Client, secret_id: String, output: Output) -> anyhow::Result<()> {
+    print(&client.cancel_rotate_secret(secret_id).await?, output)
+}
+
+const NOT_AT_REST: &str = "the secret is not rotated, or a rotation of it was left unfinished, and a request for a test would \
+                           change that; `conclave rotator test` tries its value without";
+
+/// Shows a rotation, or does something about it.
+pub(crate) async fn progress(
+    client: &Client,
+    secret_id: String,
+    args: ProgressArgs,
+    output: Output,
+) -> anyhow::Result<()> {
+    if args.cancel {
+        return cancel(client, secret_id, output).await;
+    }
+    if args.dry_run {
+        // Or the request would have the secret rotate again, or an unfinished rotation go on.
+        let report = client.describe_rotation(secret_id.as_str()).await?;
+        let is_at_rest = report.enabled == Some(true) && report.pending_version_id.is_none();
+        anyhow::ensure!(is_at_rest, "{}", NOT_AT_REST);
+        client.rotate_secret(RotateSecret::new(secret_id.as_str()).not_immediately()).await?;
+    } else if args.retry {
+        client.retry_rotation(secret_id.as_str()).await?;
+    } else if args.rollback {
+        client.roll_back_rotation(secret_id.as_str()).await?;
+    }
+    let report = client.describe_rotation(secret_id).await?;
+    output.print(&report_json(&report), |out| show(out, &report))
+}
+
+fn report_json(report: &RotationReport) -> Value {
+    let progress = report.progress.as_ref().map(|progress| {
+        let done = progress.done.iter().map(|done| json!({ "step": done.step, "at": date(done.at) }));
+        let failure = progress.last_failure.as_ref();
+        json!({
+            "version_id": progress.version_id,
+            "task": progress.task,
+            "began": date(progress.began),
+            "until": progress.until.map(date),
+            "step": progress.step,
+            "failures": progress.failures,
+            "retry_at": progress.retry_at.map(date),
+            "done": done.collect::<Vec<_>>(),
+            "last_failure": failure.map(|it| json!({ "step": it.step, "at": date(it.at), "reason": it.reason })),
+            "ended": progress.ended.as_ref().map(|(at, _)| date(*at)),
+            "result": progress.ended.as_ref().map(|(_, result)| result),
+        })
+    });
+    json!({
+        "arn": report.arn,
+        "name": report.name,
+        "enabled": report.enabled,
+        "lambda_arn": report.lambda_arn,
+        "last_rotated_date": report.last_rotated_date.map(date),
+        "next_rotation_date": report.next_rotation_date.map(date),
+        "pending_version_id": report.pending_version_id,
+        "progress": progress,
+    })
+}
+
+fn show(out: &mut dyn Write, report: &RotationReport) -> io::Result<()> {
+    let Some(enabled) = report.enabled else {
+        return writeln!(out, "{} was never configured for rotation", report.name);
+    };
+    let function = report.lambda_arn.as_deref().unwrap_or("-");
+    writeln!(out, "{}: {} by {function}", report.name, if enabled { "rotated" } else { "not rotated any more" })?;
+    if let Some(next) = report.next_rotation_date {
+        writeln!(out, "next rotation by {}", date(next))?;
+    }
+    let Some(progress) = &report.progress else { return Ok(()) };
+    writeln!(out, "{} of version {}, begun {}", progress.task, progress.version_id, date(progress.began))?;
+    for done in &progress.done {
+        writeln!(out, "  {:<13} done {}", done.step, date(done.at))?;
+    }
+    show_halt(out, report, progress)
+}
+
+/// Says where a rotation stands, and what can be done about one that does not go on by itself.
+fn show_halt(out: &mut dyn Write, report: &RotationReport, progress: &RotationProgress) -> io::Result<()> {
+    if let Some(failure) = &progress.last_failure {
+        writeln!(out, "  {:<13} failed {}: {}", failure.step, date(failure.at), failure.reason)?;
+    }
+    match (&progress.ended, progress.retry_at) {
+        (None, Some(at)) => writeln!(
+            out,
+            "{} has failed {} times and is tried again {}; --retry does it now",
+            progress.step,
+            progress.failures,
+            date(at)
+        ),
+        (None, None) => writeln!(out, "{} is under way", progress.step),
+        (Some((at, result)), _) => {
+            writeln!(out, "{result} {}", date(*at))?;
+            let Some(version) = &report.pending_version_id else { return Ok(()) };
+            let by_itself = report.next_rotation_date.map_or("", |_| "it is taken up again by the next window, ");
+            writeln!(
+                out,
+                "version {version} still has AWSPENDING: {by_itself}--retry does it now, --rollback gives it up"
+            )
+        }
+    }
+}
+
+fn print(rotated: &RotatedSecret, output: Output) -> anyhow::Result<()> {
+    let mut json = json!({ "ARN": rotated.arn, "Name": rotated.name });
+    if let Some(version) = &rotated.version_id {
+        json["VersionId"] = json!(version);
+    }
+    output.print(&json, |out| writeln!(out, "{}", rotated.version_id.as_ref().unwrap_or(&rotated.arn)))
+}
+
+/// The rules with the members that are there.
+pub(crate) fn rules_json(rotation: &RotationDescription) -> Option<Value> {
+    let rules = rotation.rules.as_ref()?;
+    let days = rules.automatically_after_days.map(|days| ("AutomaticallyAfterDays", json!(days)));
+    let duration = rules.duration.as_ref().map(|duration| ("Duration", json!(duration)));
+    let expression = rules.schedule_expression.as_ref().map(|expression| ("ScheduleExpression", json!(expression)));
+    let members = [days, duration, expression].into_iter().flatten();
+    Some(members.map(|(name, value)| (name.to_owned(), value)).collect())
+}

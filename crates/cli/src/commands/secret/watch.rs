@@ -1,0 +1,132 @@
+//! `conclave secret watch`: a line for each change, until somebody stops it.
+
+use std::io::{self, Write};
+
+use client::{Client, Watch, WatchEvent, WatchSecrets, WatchedSecret};
+use serde_json::{Map, Value, json};
+use tokio::signal::ctrl_c;
+use types::report::Usage;
+
+use super::{description_json, secret_json};
+use crate::output::{Output, note, stdio};
+
+const NOTHING: &str = "what is to be watched? Give names, or --prefix; --prefix \"\" means all secrets";
+const ONLY_IN_JSON: &str = "values are only in JSON: give --output json too";
+
+/// The options of the command.
+pub(crate) struct Wanted {
+    pub(crate) secret_ids: Vec<String>,
+    pub(crate) prefixes: Vec<String>,
+    pub(crate) after: Option<u64>,
+    pub(crate) values: bool,
+    pub(crate) metadata: bool,
+}
+
+/// Prints changes until the user interrupts it.
+pub(crate) async fn watch(client: &Client, wanted: Wanted, output: Output) -> anyhow::Result<()> {
+    if wanted.secret_ids.is_empty() && wanted.prefixes.is_empty() {
+        return Err(Usage(NOTHING.to_owned()).into());
+    }
+    if wanted.values && output != Output::Json {
+        return Err(Usage(ONLY_IN_JSON.to_owned()).into());
+    }
+    tokio::select! {
+        ended = print(client, wanted, output) => ended,
+        interrupted = ctrl_c() => Ok(interrupted?),
+    }
+}
+
+async fn print(client: &Client, wanted: Wanted, output: Output) -> anyhow::Result<()> {
+    let mut watch = begin(client, &wanted).await?;
+    while let Some(event) = next(&mut watch).await? {
+        let index = watch.position().index;
+        let mut out = stdio::stdout();
+        match output {
+            Output::Json => {
+                if let Some(line) = json_line(index, &event) {
+                    serde_json::to_writer(&mut out, &line)?;
+                    writeln!(out)?;
+                }
+            }
+            Output::Text | Output::Table | Output::Csv => text_line(&mut out, index, &event)?,
+        }
+        out.flush()?;
+    }
+    Ok(())
+}
+
+/// The next event that a node has told.
+async fn next(watch: &mut Watch) -> anyhow::Result<Option<WatchEvent>> {
+    while let Some(event) = watch.next().await {
+        match event? {
+            WatchEvent::Interrupted(error) => note(&format!("no node tells changes at the moment: {error}")),
+            event => return Ok(Some(event)),
+        }
+    }
+    Ok(None)
+}
+
+/// Begins the watch. An index means one of the cluster's present history, whose id any watch tells first.
+async fn begin(client: &Client, wanted: &Wanted) -> anyhow::Result<Watch> {
+    let mut request = WatchSecrets::default();
+    for secret_id in &wanted.secret_ids {
+        request = request.secret(secret_id);
+    }
+    for prefix in &wanted.prefixes {
+        request = request.prefix(prefix);
+    }
+    if wanted.metadata {
+        request = request.with_metadata_changes();
+    }
+    if let Some(index) = wanted.after {
+        let mut first = client.watch(request.clone());
+        next(&mut first).await?;
+        let mut position = first.position().clone();
+        position.index = index;
+        request = request.after(position);
+    }
+    Ok(client.watch(if wanted.values { request.with_values() } else { request }))
+}
+
+fn text_line(out: &mut dyn Write, index: u64, event: &WatchEvent) -> io::Result<()> {
+    match event {
+        WatchEvent::Changed(changed) => {
+            let line = format!("{index} changed {} {}", changed.secret.name, changed.current_version_id);
+            // A secret without a value has no version.
+            writeln!(out, "{}", line.trim_end())
+        }
+        WatchEvent::Gone { arn, name } => writeln!(out, "{index} gone {}", if name.is_empty() { arn } else { name }),
+        WatchEvent::Reset => writeln!(out, "{index} reset"),
+        _ => Ok(()),
+    }
+}
+
+fn json_line(index: u64, event: &WatchEvent) -> Option<Value> {
+    let (name, members) = match event {
+        WatchEvent::Changed(changed) => ("changed", changed_json(changed)),
+        WatchEvent::Gone { arn, name } => ("gone", Map::from_iter([member("ARN", arn), member("Name", name)])),
+        WatchEvent::Reset => ("reset", Map::new()),
+        WatchEvent::Synced => ("synced", Map::new()),
+        WatchEvent::Progress => ("progress", Map::new()),
+        _ => return None,
+    };
+    let mut line = Map::from_iter([("Index".to_owned(), json!(index)), member("Event", name)]);
+    line.extend(members);
+    Some(line.into())
+}
+
+fn member(name: &str, value: &str) -> (String, Value) {
+    (name.to_owned(), value.into())
+}
+
+fn changed_json(changed: &WatchedSecret) -> Map<String, Value> {
+    let mut members = Map::from_iter([("Secret".to_owned(), description_json(&changed.secret))]);
+    if !changed.current_version_id.is_empty() {
+        members.extend([member("CurrentVersionId", &changed.current_version_id)]);
+    }
+    if changed.is_refused {
+        members.insert("ValueRefused".to_owned(), true.into());
+    }
+    members.extend(changed.value.iter().map(|value| ("Value".to_owned(), secret_json(value))));
+    members
+}

@@ -1,0 +1,476 @@
+//! The cluster that a command talks to, and the caller's credentials.
+//!
+//! The cluster is the one of the first place that names any:
+//!
+//! 1. `--cluster`, a cluster that `conclave login` remembers;
+//! 2. `--endpoints` and `CONCLAVE_ENDPOINTS`;
+//! 3. `CONCLAVE_CLUSTER`, a remembered one too;
+//! 4. the address that AWS's tools use in this shell;
+//! 5. the only cluster that is remembered.
+//!
+//! An option replaces its part in any case. A caller without a certificate has the access key that `aws` would take.
+
+pub(crate) mod aws;
+pub(crate) mod saved_clusters;
+
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+
+use clap::builder::{OsStringValueParser, TypedValueParser};
+use clap::{ArgMatches, Args, Command, Error, FromArgMatches};
+use types::report::Usage;
+
+use self::aws::AccessKey;
+use self::saved_clusters::Remembered;
+
+const CLUSTER: &str = "CONCLAVE_CLUSTER";
+const ENDPOINTS: &str = "CONCLAVE_ENDPOINTS";
+const CA: &str = "CONCLAVE_CA";
+const CERTIFICATE: &str = "CONCLAVE_CERT";
+const KEY: &str = "CONCLAVE_KEY";
+const REGION: &str = "AWS_REGION";
+
+/// Heading of these options in the help of every command.
+pub(crate) const HEADING: &str = "Connection and output";
+
+/// The options of every command that talks to a cluster.
+#[derive(Clone, Debug, Default, Args)]
+pub(crate) struct ConnectionOptions {
+    /// A cluster that `conclave login --cluster NAME` remembers [env: CONCLAVE_CLUSTER].
+    #[arg(long, value_name = "NAME", help_heading = HEADING)]
+    pub(crate) cluster: Option<String>,
+    /// The nodes' client addresses, comma separated [env: CONCLAVE_ENDPOINTS].
+    #[arg(long, value_name = "HOST:PORT,...", help_heading = HEADING)]
+    pub(crate) endpoints: Option<String>,
+    /// The authority of the nodes' client ports, PEM [env: CONCLAVE_CA].
+    #[arg(long, value_name = "FILE", help_heading = HEADING, value_parser = path())]
+    pub(crate) ca: Option<PathBuf>,
+    /// The client certificate, PEM [env: CONCLAVE_CERT] [default: none, for the access key that `aws` would take].
+    #[arg(long, value_name = "FILE", help_heading = HEADING, value_parser = path())]
+    pub(crate) cert: Option<PathBuf>,
+    /// The client certificate's key, PEM [env: CONCLAVE_KEY].
+    #[arg(long, value_name = "FILE", help_heading = HEADING, value_parser = path())]
+    pub(crate) key: Option<PathBuf>,
+    /// The region [env: AWS_REGION] [default: the cluster's first].
+    #[arg(long, value_name = "R", help_heading = HEADING)]
+    pub(crate) region: Option<String>,
+}
+
+/// A path that may be empty, which counts as not given.
+fn path() -> impl TypedValueParser<Value = PathBuf> {
+    OsStringValueParser::new().map(PathBuf::from)
+}
+
+impl ConnectionOptions {
+    fn without_empty(self) -> Self {
+        let text = |text: Option<String>| text.filter(|text| !text.is_empty());
+        let path = |path: Option<PathBuf>| path.filter(|path| !path.as_os_str().is_empty());
+        Self {
+            cluster: text(self.cluster),
+            endpoints: text(self.endpoints),
+            ca: path(self.ca),
+            cert: path(self.cert),
+            key: path(self.key),
+            region: text(self.region),
+        }
+    }
+}
+
+/// The variables of the environment. One that is empty counts as not set.
+#[derive(Clone, Copy)]
+pub(crate) struct Environment<'a>(&'a dyn Fn(&str) -> Option<OsString>);
+
+impl Environment<'static> {
+    /// The variables of this process.
+    pub(crate) fn of_process() -> Self {
+        Self(&|name| std::env::var_os(name))
+    }
+}
+
+impl Environment<'_> {
+    pub(crate) fn path(self, name: &str) -> Option<PathBuf> {
+        self.0(name).filter(|value| !value.is_empty()).map(PathBuf::from)
+    }
+
+    pub(crate) fn text(self, name: &str) -> Option<String> {
+        self.0(name)?.into_string().ok().filter(|text| !text.is_empty())
+    }
+}
+
+/// Addresses, authority and credentials, as far as they are known.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Connection {
+    /// The nodes' client addresses, comma separated.
+    pub(crate) endpoints: Option<String>,
+    /// The authority of the nodes' client ports.
+    pub(crate) ca: Option<PathBuf>,
+    /// The client certificate.
+    pub(crate) cert: Option<PathBuf>,
+    /// The client certificate's key.
+    pub(crate) key: Option<PathBuf>,
+    pub(crate) region: Option<String>,
+    /// The rest, in a box: every command has a connection, and most have nothing else.
+    pub(crate) details: Box<Details>,
+}
+
+/// Parts of a connection that are rarely there.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Details {
+    /// The name of the cluster, if it is a remembered one.
+    pub(crate) cluster: Option<String>,
+    /// The access key of a caller without a certificate.
+    pub(crate) access_key: Option<AccessKey>,
+    /// Warning about a setting that may name another cluster and is ignored.
+    pub(crate) unheeded: Option<String>,
+    /// The reason why parts are missing, if there is a better one than that they were not given.
+    pub(crate) problem: Option<String>,
+}
+
+/// The addresses of a cluster and the caller's certificate, with nothing missing.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Whole<'a> {
+    pub(crate) endpoints: &'a str,
+    pub(crate) ca: &'a Path,
+    pub(crate) cert: &'a Path,
+    pub(crate) key: &'a Path,
+}
+
+/// The caller's credentials.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Caller<'a> {
+    Certificate { cert: &'a Path, key: &'a Path },
+    AccessKey(&'a AccessKey),
+}
+
+impl Connection {
+    /// Finds the cluster that the options and the environment name.
+    pub(crate) fn find(options: ConnectionOptions, environment: Environment<'_>) -> Self {
+        let options = options.without_empty();
+        if let Some(name) = options.cluster.clone() {
+            return Self::remembered(&name, options, environment);
+        }
+        let named = environment.text(CLUSTER);
+        let is_by_option = options.endpoints.is_some();
+        let given = Self::given(options.clone(), environment);
+        match (&given.endpoints, named) {
+            (Some(_), Some(name)) if !is_by_option && environment.text(ENDPOINTS).is_some() => {
+                let unheeded = format!(
+                    "{CLUSTER}={name} is not heeded, because {ENDPOINTS} names a cluster: unset it, or give --cluster {name}"
+                );
+                given.with(|details| details.unheeded = Some(unheeded))
+            }
+            (Some(_), None) => given,
+            (Some(_), Some(_)) if is_by_option => given,
+            (_, Some(name)) => Self::remembered(&name, options, environment),
+            (None, None) => match saved_clusters::names(environment).as_slice() {
+                [] => given,
+                [only] => {
+                    let warning = given.details.problem.map(|problem| format!("using the cluster {only}: {problem}"));
+                    Self::remembered(only, options, environment).with(|details| details.unheeded = warning)
+                }
+                several => {
+                    let several = several.join(", ");
+                    let problem = format!("which cluster? Choose one of {several} by --cluster or {CLUSTER}");
+                    given.with(|details| details.problem = Some(problem))
+                }
+            },
+        }
+    }
+
+    fn with(mut self, change: impl FnOnce(&mut Details)) -> Self {
+        change(&mut self.details);
+        self
+    }
+
+    /// Gives the cluster a name.
+    pub(crate) fn called(self, name: &str) -> Self {
+        self.with(|details| details.cluster = Some(name.to_owned()))
+    }
+
+    /// The same cluster, asked with an access key in the place of a certificate.
+    pub(crate) fn signed_with(&self, access_key: AccessKey) -> Self {
+        let signed = Self { cert: None, key: None, ..self.clone() };
+        signed.with(|details| details.access_key = Some(access_key))
+    }
+
+    /// The cluster that the options and the environment describe, whether or not one is remembered.
+    pub(crate) fn given(options: ConnectionOptions, environment: Environment<'_>) -> Self {
+        let options = options.without_empty();
+        let given = Self {
+            endpoints: options.endpoints.or_else(|| environment.text(ENDPOINTS)),
+            ca: options.ca.or_else(|| environment.path(CA)),
+            cert: options.cert.or_else(|| environment.path(CERTIFICATE)),
+            key: options.key.or_else(|| environment.path(KEY)),
+            region: options.region.or_else(|| environment.text(REGION)),
+            ..Self::default()
+        };
+        given.with_settings_of_aws(environment)
+    }
+
+    /// Adds what is missing from the settings of AWS's tools. They are not even read for a caller with a certificate.
+    fn with_settings_of_aws(self, environment: Environment<'_>) -> Self {
+        if self.cert.is_some() || self.key.is_some() {
+            return self;
+        }
+        let needs_key = |endpoint: Option<&str>| self.endpoints.is_some() || endpoint.is_some();
+        let settings = match aws::Settings::resolve(environment, needs_key) {
+            Ok(settings) => settings,
+            Err(problem) => {
+                // Without the endpoint, the command would go to a remembered cluster instead of failing.
+                let endpoints = self.endpoints.or_else(|| aws::endpoint_of_environment(environment));
+                let ca = self.ca.or_else(|| environment.path(aws::CA_BUNDLE));
+                return Self { endpoints, ca, ..self }.with(|details| details.problem = Some(problem));
+            }
+        };
+        let endpoints = self.endpoints.or(settings.endpoint);
+        // A profile that is for AWS alone is no reason why there is no cluster.
+        let (access_key, problem) = (settings.access_key, settings.problem.filter(|_| endpoints.is_some()));
+        Self {
+            endpoints,
+            ca: self.ca.or(settings.ca),
+            region: self.region.or(settings.region),
+            details: Box::new(Details { access_key, problem, ..*self.details }),
+            ..self
+        }
+    }
+
+    fn remembered(name: &str, options: ConnectionOptions, environment: Environment<'_>) -> Self {
+        match saved_clusters::find(name, environment) {
+            Ok(cluster) => Self::of_remembered(name, cluster, options, environment),
+            Err(problem) => Self::default().called(name).with(|details| details.problem = Some(problem)),
+        }
+    }
+
+    /// A remembered cluster, with the parts that options replace.
+    pub(crate) fn of_remembered(
+        name: &str,
+        cluster: Remembered,
+        options: ConnectionOptions,
+        environment: Environment<'_>,
+    ) -> Self {
+        let options = options.without_empty();
+        let (access_key, problem) = match cluster.access_key(environment) {
+            Ok(access_key) => (access_key, None),
+            Err(problem) => (None, Some(problem)),
+        };
+        let region = options.region.or_else(|| environment.text(REGION)).or(cluster.region);
+        let details = Details { cluster: Some(name.to_owned()), access_key, unheeded: None, problem };
+        Self {
+            endpoints: options.endpoints.or(Some(cluster.endpoints)),
+            ca: options.ca.or(Some(cluster.ca)),
+            cert: options.cert.or(cluster.cert),
+            key: options.key.or(cluster.key),
+            region,
+            details: Box::new(details),
+        }
+    }
+
+    /// All of it, for commands that need a certificate.
+    ///
+    /// # Errors
+    /// [`Usage`] with the parts that are missing.
+    pub(crate) fn whole(&self) -> Result<Whole<'_>, Usage> {
+        let (endpoints, ca) = self.place()?;
+        match self {
+            Self { cert: Some(cert), key: Some(key), .. } => Ok(Whole { endpoints, ca, cert, key }),
+            _ => Err(self.without_caller()),
+        }
+    }
+
+    /// The addresses and the authority.
+    ///
+    /// # Errors
+    /// [`Usage`] with the parts that are missing.
+    pub(crate) fn place(&self) -> Result<(&str, &Path), Usage> {
+        if let Some(problem) = self.details.problem.as_ref().filter(|_| self.endpoints.is_none() || self.ca.is_none()) {
+            return Err(Usage(problem.clone()));
+        }
+        match (&self.endpoints, &self.ca) {
+            (Some(endpoints), Some(ca)) => Ok((endpoints, ca)),
+            (endpoints, ca) => {
+                Err(self.without(&[(endpoints.is_some(), ENDPOINTS, "--endpoints"), (ca.is_some(), CA, "--ca")]))
+            }
+        }
+    }
+
+    /// The credentials: a certificate, or an access key where there is none.
+    ///
+    /// # Errors
+    /// [`Usage`] with the parts that are missing.
+    pub(crate) fn caller(&self) -> Result<Caller<'_>, Usage> {
+        match (&self.cert, &self.key, &*self.details) {
+            (Some(cert), Some(key), _) => Ok(Caller::Certificate { cert, key }),
+            (None, None, Details { access_key: Some(access_key), .. }) => Ok(Caller::AccessKey(access_key)),
+            (None, None, Details { problem: None, .. }) => Err(Usage(format!(
+                "who are you? Give a client certificate ({CERTIFICATE} and {KEY}), or an access key as for `aws` \
+                 ({} and {})",
+                aws::ACCESS_KEY_ID,
+                aws::SECRET_ACCESS_KEY,
+            ))),
+            _ => Err(self.without_caller()),
+        }
+    }
+
+    fn without_caller(&self) -> Usage {
+        let parts = [(self.cert.is_some(), CERTIFICATE, "--cert"), (self.key.is_some(), KEY, "--key")];
+        self.details.problem.clone().map_or_else(|| self.without(&parts), Usage)
+    }
+
+    /// The error for parts that are missing.
+    fn without(&self, parts: &[(bool, &str, &str)]) -> Usage {
+        let missing = parts.iter().filter(|(is_there, ..)| !is_there);
+        let missing: Vec<String> = missing.map(|(_, variable, option)| format!("{variable} ({option})")).collect();
+        let verb = if missing.len() == 1 { "is" } else { "are" };
+        let advice = match self.endpoints {
+            Some(_) => "The `env` file of the cluster has all of it: `. DIR/env`",
+            None => {
+                "Which cluster? `. DIR/env` names that of `conclave dev` or `conclave operator init`, and `conclave login \
+                 --cluster NAME` remembers one"
+            }
+        };
+        Usage(format!("{} {verb} not set. {advice}", missing.join(" and ")))
+    }
+}
+
+impl FromArgMatches for Connection {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, Error> {
+        Ok(Self::find(ConnectionOptions::from_arg_matches(matches)?, Environment::of_process()))
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), Error> {
+        *self = Self::from_arg_matches(matches)?;
+        Ok(())
+    }
+}
+
+impl Args for Connection {
+    fn augment_args(command: Command) -> Command {
+        ConnectionOptions::augment_args(command)
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        ConnectionOptions::augment_args_for_update(command)
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use std::collections::BTreeMap;
+    use std::fs;
+
+    use super::*;
+
+    /// An environment of a test, with a home directory of its own.
+    pub(crate) struct Home {
+        pub(crate) dir: tempfile::TempDir,
+        variables: BTreeMap<&'static str, OsString>,
+    }
+
+    impl Home {
+        pub(crate) fn new(variables: &[(&'static str, &str)]) -> Self {
+            let dir = tempfile::tempdir().unwrap();
+            let mut variables: BTreeMap<_, OsString> =
+                variables.iter().map(|(name, value)| (*name, OsString::from(value))).collect();
+            variables.insert("HOME", dir.path().into());
+            Self { dir, variables }
+        }
+
+        pub(crate) fn file(&self, path: &str, content: &str) {
+            let path = self.dir.path().join(path);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, content).unwrap();
+        }
+
+        pub(crate) fn with<T>(&self, act: impl FnOnce(Environment<'_>) -> T) -> T {
+            act(Environment(&|name| self.variables.get(name).cloned()))
+        }
+
+        fn connection(&self, options: ConnectionOptions) -> Connection {
+            self.with(|environment| Connection::find(options, environment))
+        }
+
+        fn remember(&self, name: &str, endpoints: &str) {
+            let text =
+                format!("endpoints = '{endpoints}'\nca = '/{name}/ca'\ncert = '/{name}/cert'\nkey = '/{name}/key'\n");
+            self.file(&format!(".config/conclave/clusters/{name}.toml"), &text);
+        }
+    }
+
+    const DEV: [(&str, &str); 4] =
+        [(ENDPOINTS, "dev:1"), (CA, "/dev/ca"), (CERTIFICATE, "/dev/cert"), (KEY, "/dev/key")];
+
+    #[test]
+    fn the_first_place_that_names_a_cluster_counts() {
+        let endpoints = |home: &Home, options: ConnectionOptions| home.connection(options).endpoints;
+        let none = ConnectionOptions::default;
+        let prod = || ConnectionOptions { cluster: Some("prod".to_owned()), ..none() };
+
+        let home = Home::new(&[]);
+        assert_eq!(endpoints(&home, none()), None);
+        home.remember("prod", "prod:1");
+        assert_eq!(endpoints(&home, none()).as_deref(), Some("prod:1"));
+        home.remember("test", "test:1");
+        let why = home.connection(none()).place().unwrap_err().to_string();
+        assert!(why.contains("one of prod, test by --cluster"), "{why}");
+        assert_eq!(endpoints(&home, prod()).as_deref(), Some("prod:1"));
+
+        let home = Home::new(&[&DEV[..], &[(CLUSTER, "prod")]].concat());
+        home.remember("prod", "prod:1");
+        let connection = home.connection(none());
+        assert_eq!(connection.endpoints.as_deref(), Some("dev:1"));
+        assert!(connection.details.unheeded.unwrap().contains("--cluster prod"));
+        let connection = home.connection(prod());
+        assert_eq!(connection.whole().unwrap().cert, Path::new("/prod/cert"));
+        let elsewhere = ConnectionOptions { endpoints: Some("prod:2".to_owned()), ..prod() };
+        assert_eq!(endpoints(&home, elsewhere).as_deref(), Some("prod:2"));
+
+        let home = Home::new(&[(CLUSTER, "prod"), (ENDPOINTS, ""), ("AWS_ENDPOINT_URL", "https://aws:1")]);
+        home.remember("prod", "prod:1");
+        assert_eq!(endpoints(&home, none()).as_deref(), Some("prod:1"));
+        let other = ConnectionOptions { cluster: Some("prdo".to_owned()), ..none() };
+        let why = home.connection(other).place().unwrap_err().to_string();
+        assert!(why.contains("prdo") && why.contains("prod"), "{why}");
+    }
+
+    #[test]
+    fn an_access_key_is_enough_where_there_is_no_certificate() {
+        let aws = [
+            ("AWS_ENDPOINT_URL", "https://node-1:7400"),
+            ("AWS_CA_BUNDLE", "/aws/ca"),
+            (aws::ACCESS_KEY_ID, "AKIA1"),
+            (aws::SECRET_ACCESS_KEY, "hunter2"),
+        ];
+        let connection = Home::new(&aws).connection(ConnectionOptions::default());
+        assert_eq!(connection.place().unwrap(), ("node-1:7400", Path::new("/aws/ca")));
+        assert!(matches!(connection.caller().unwrap(), Caller::AccessKey(key) if key.id == "AKIA1"));
+        assert!(!format!("{connection:?}").contains("hunter2"));
+
+        let both = Home::new(&[&DEV[..], &aws].concat()).connection(ConnectionOptions::default());
+        assert!(matches!(both.caller().unwrap(), Caller::Certificate { .. }));
+        assert_eq!(both.endpoints.as_deref(), Some("dev:1"));
+    }
+
+    #[test]
+    fn only_what_is_missing_is_named() {
+        let without = |name: &str| {
+            let variables: Vec<_> = DEV.into_iter().filter(|(variable, _)| *variable != name).collect();
+            let connection = Home::new(&variables).connection(ConnectionOptions::default());
+            connection.whole().unwrap_err().to_string()
+        };
+        assert!(without(KEY).starts_with("CONCLAVE_KEY (--key) is not set. "), "{}", without(KEY));
+        assert!(without(CA).starts_with("CONCLAVE_CA (--ca) is not set. "), "{}", without(CA));
+        let nothing = Home::new(&[]).connection(ConnectionOptions::default()).place().unwrap_err().to_string();
+        assert!(
+            nothing.starts_with("CONCLAVE_ENDPOINTS (--endpoints) and CONCLAVE_CA (--ca) are not set."),
+            "{nothing}"
+        );
+    }
+
+    #[test]
+    fn what_is_empty_counts_as_not_given() {
+        let home = Home::new(&[&DEV[..], &[(REGION, "")]].concat());
+        let empty = ConnectionOptions { region: Some(String::new()), ca: Some(PathBuf::new()), ..Default::default() };
+        let connection = home.connection(empty);
+        assert_eq!((connection.region, connection.ca), (None, Some(PathBuf::from("/dev/ca"))));
+    }
+}

@@ -1,0 +1,291 @@
+//! The failures of a command.
+//!
+//! | exit status | |
+//! |---|---|
+//! | 1 | refused or failed |
+//! | 2 | the command line or the configuration is wrong; nothing was tried |
+//! | 3 | `secret diff --exit-code` has found a difference, or `audit verify` only known gaps |
+//! | 4 | the secret, key or other thing does not exist |
+//! | 5 | the node is sealed |
+
+use std::fmt;
+use std::io;
+use std::process::ExitCode;
+use std::sync::{Mutex, PoisonError};
+
+use client::{ErrorCode, Refusal};
+use serde_json::{Value, json};
+use types::report::Usage;
+
+use crate::output::{Output, stdio};
+
+const REFUSED: u8 = 1;
+const USAGE: u8 = 2;
+const NOT_FOUND: u8 = 4;
+const SEALED: u8 = 5;
+
+/// The words of a sealed node.
+const NODE_IS_SEALED: &str = "The node is sealed.";
+
+/// A node's response to credentials that it does not know. It is the same for every kind.
+const UNKNOWN_CREDENTIAL: &str = "The security token included in the request is invalid";
+
+/// The credential that this process has used last.
+static CREDENTIAL: Mutex<Credential> = Mutex::new(Credential::Certificate);
+
+/// The kind of credential that a command authenticates with.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Credential {
+    Certificate,
+    AccessKey,
+    /// Temporary credentials from the environment or an AWS profile.
+    SessionToken,
+    LoginSession,
+}
+
+impl Credential {
+    /// Advice for when the cluster does not recognize the credential.
+    const fn hint(self) -> &'static str {
+        match self {
+            Self::Certificate => "the cluster does not recognize the caller of the client certificate (CONCLAVE_CERT)",
+            Self::AccessKey => {
+                "the access key (AWS_ACCESS_KEY_ID, or the profile) was deleted, is inactive or belongs to another cluster"
+            }
+            Self::SessionToken => {
+                "the temporary credentials (AWS_SESSION_TOKEN, or the profile) were revoked or belong to another cluster"
+            }
+            Self::LoginSession => {
+                "the session of `conclave login` was revoked: `conclave login` begins another, `conclave logout` forgets it"
+            }
+        }
+    }
+}
+
+/// Records the credential in use, so that the hint for an authentication error fits it.
+pub(crate) fn set_credential(credential: Credential) {
+    *CREDENTIAL.lock().unwrap_or_else(PoisonError::into_inner) = credential;
+}
+
+/// Advice for an error, on a line of its own.
+#[derive(Debug)]
+struct Hint(String);
+
+impl fmt::Display for Hint {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+/// Adds advice to an error.
+pub(crate) fn with_hint(error: anyhow::Error, hint: String) -> anyhow::Error {
+    error.context(Hint(hint))
+}
+
+/// Returns whether the reader of our output has had enough, as `head` has. Errors of connections are wrapped in those
+/// of the client; only what we print ends in a bare IO error.
+fn is_closed_output(error: &anyhow::Error) -> bool {
+    let kind = match (error.downcast_ref::<io::Error>(), error.downcast_ref::<serde_json::Error>()) {
+        (Some(error), _) => Some(error.kind()),
+        (None, Some(error)) => error.io_error_kind(),
+        (None, None) => None,
+    };
+    kind == Some(io::ErrorKind::BrokenPipe)
+}
+
+/// Advice for an error whose text comes from TLS, which knows no clusters, or from a node, which knows no commands.
+fn hint(text: &str, credential: Credential) -> Option<&'static str> {
+    const OTHER_CA: &str = "the authority in CONCLAVE_CA (--ca) is not that of this cluster: source the cluster's `env` \
+                            again, or `conclave login --cluster NAME` where the cluster is remembered";
+    const OTHER_CERTIFICATE: &str = "the certificate in CONCLAVE_CERT (--cert) is not of this cluster: source the cluster's \
+                                     `env` again, or `conclave login --cluster NAME` where the cluster is remembered";
+    const PEER_PORT: &str = "what answers there has no certificate for clients: CONCLAVE_ENDPOINTS (--endpoints) names the \
+                             ports for clients, 7400 unless you chose another, not those for the other nodes; or \
+                             CONCLAVE_CA (--ca) is not of this cluster";
+    const HINTS: [(&str, &str); 13] = [
+        (NODE_IS_SEALED, "`conclave operator seal-status` says why, and `conclave operator unseal` opens all nodes"),
+        (
+            "finds no leader that a quorum follows",
+            "`conclave cluster status` shows the nodes that do not answer or are sealed: start or unseal them",
+        ),
+        ("There is no quota of that name.", "`conclave cluster quotas` shows the names, with what each counts"),
+        (
+            "The request signature we calculated does not match",
+            "the secret access key (AWS_SECRET_ACCESS_KEY, or the profile) is not that of the access key",
+        ),
+        (
+            "Credential should be scoped to a valid region",
+            "the cluster does not serve this region: choose another by --region or AWS_REGION",
+        ),
+        (
+            "Provider with the same url already exists.",
+            "for another cluster of Kubernetes with the same issuer choose a URL of its own: `--url https://NAME \
+             --token-issuer ISSUER`",
+        ),
+        ("and the connection has none", "an access key in the place of a certificate needs nodes of a newer release"),
+        ("invalid peer certificate: BadSignature", OTHER_CA),
+        ("invalid peer certificate: UnknownIssuer", PEER_PORT),
+        ("received fatal alert: DecryptError", OTHER_CERTIFICATE),
+        ("received fatal alert: UnknownCA", OTHER_CERTIFICATE),
+        ("received fatal alert: BadCertificate", OTHER_CERTIFICATE),
+        ("received fatal alert: CertificateExpired", "the client certificate has ended: issue a new one"),
+    ];
+    if text.contains(UNKNOWN_CREDENTIAL) {
+        return Some(credential.hint());
+    }
+    HINTS.iter().find(|(said, _)| text.contains(said)).map(|(_, hint)| *hint)
+}
+
+/// Two values differ. It ends the command with a status, and is not told.
+#[derive(Debug, thiserror::Error)]
+#[error("the values differ")]
+pub(crate) struct Different;
+
+/// An error as it is told.
+struct Told {
+    text: String,
+    hint: Option<String>,
+    code: Option<ErrorCode>,
+    /// The refusal as it came, if the cluster has refused.
+    refusal: Option<Refusal>,
+    request_id: Option<String>,
+    is_usage: bool,
+}
+
+impl Told {
+    fn of(error: &anyhow::Error) -> Self {
+        let own = error.downcast_ref::<Hint>().map(ToString::to_string);
+        let causes = error.chain().map(ToString::to_string).filter(|cause| own.as_ref() != Some(cause));
+        let text = causes.collect::<Vec<_>>().join(": ");
+        let credential = *CREDENTIAL.lock().unwrap_or_else(PoisonError::into_inner);
+        let hint = own.or_else(|| hint(&text, credential).map(str::to_owned));
+        let client = error.chain().find_map(|cause| cause.downcast_ref::<client::Error>());
+        let refusal = match client {
+            Some(client::Error::Refused(refusal)) => Some(refusal.clone()),
+            _ => None,
+        };
+        Self {
+            text,
+            hint,
+            code: client.and_then(client::Error::code),
+            refusal,
+            request_id: client.and_then(client::Error::request_id).map(str::to_owned),
+            is_usage: error.is::<Usage>(),
+        }
+    }
+
+    fn status(&self) -> u8 {
+        match self.code {
+            _ if self.is_usage => USAGE,
+            Some(ErrorCode::ResourceNotFound | ErrorCode::NotFound | ErrorCode::NoSuchEntity) => NOT_FOUND,
+            Some(ErrorCode::ServiceUnavailable) if self.text.contains(NODE_IS_SEALED) => SEALED,
+            _ => REFUSED,
+        }
+    }
+
+    /// The error in the form that AWS's SDKs have for it.
+    fn json(&self) -> Value {
+        let (code, message) = match (&self.refusal, self.code) {
+            (Some(refusal), _) => (refusal.reason.as_str(), &refusal.message),
+            (None, Some(code)) => (code.aws_name(), &self.text),
+            (None, None) => (if self.is_usage { "Usage" } else { "Failed" }, &self.text),
+        };
+        let mut error = json!({ "Code": code, "Message": message });
+        if let Some(hint) = &self.hint {
+            error["Hint"] = json!(hint);
+        }
+        if let Some(request_id) = &self.request_id {
+            error["RequestId"] = json!(request_id);
+        }
+        json!({ "Error": error })
+    }
+}
+
+/// Writes the error with its causes to stderr and answers the exit status.
+pub(crate) fn report(error: &anyhow::Error, output: Output) -> ExitCode {
+    if is_closed_output(error) {
+        return ExitCode::SUCCESS;
+    }
+    if error.is::<Different>() {
+        return ExitCode::from(3);
+    }
+    let told = Told::of(error);
+    // The cluster's messages quote other users' text. Our own may span several lines.
+    let message = if told.refusal.is_some() { stdio::escape(&told.text) } else { told.text.clone() };
+    let text = match (output, &told.hint) {
+        (Output::Json, _) => told.json().to_string(),
+        (_, Some(hint)) => format!("error: {message}\nhint: {hint}"),
+        (_, None) => format!("error: {message}"),
+    };
+    // A closed stderr must not hide the status.
+    let _closed = stdio::write_document(&mut stdio::stderr(), &text);
+    ExitCode::from(told.status())
+}
+
+#[cfg(test)]
+mod tests {
+    use types::ApiError;
+
+    use super::*;
+
+    fn refused(code: ErrorCode) -> anyhow::Error {
+        client::Error::Refused(Refusal {
+            code: Some(code),
+            reason: code.aws_name().to_owned(),
+            message: "No.".to_owned(),
+            request_id: Some("r-1".to_owned()),
+        })
+        .into()
+    }
+
+    #[test]
+    fn what_tls_says_of_another_cluster_is_explained() {
+        let hint = |text| hint(text, Credential::Certificate);
+        assert!(hint("n:1: invalid peer certificate: BadSignature").unwrap().contains("CONCLAVE_CA"));
+        assert!(hint("n:1: received fatal alert: DecryptError").unwrap().contains("CONCLAVE_CERT"));
+        assert!(hint("n:1: invalid peer certificate: UnknownIssuer").unwrap().contains("7400"));
+        assert_eq!(hint("Connection refused"), None);
+    }
+
+    #[test]
+    fn answers_that_a_command_helps_with_name_it() {
+        let sealed = ApiError::new(ErrorCode::ServiceUnavailable, NODE_IS_SEALED);
+        assert!(hint(&sealed.to_string(), Credential::Certificate).unwrap().contains("conclave operator unseal"));
+        let revoked = ApiError::from(ErrorCode::UnrecognizedClient);
+        assert!(hint(&revoked.to_string(), Credential::LoginSession).unwrap().contains("conclave login"));
+        let of_key = hint(&revoked.to_string(), Credential::AccessKey).unwrap();
+        assert!(of_key.contains("was deleted") && !of_key.contains("login"), "{of_key}");
+    }
+
+    #[test]
+    fn scripts_can_tell_what_failed() {
+        let status = |error: anyhow::Error| Told::of(&error).status();
+        assert_eq!(status(Usage("no".to_owned()).into()), USAGE);
+        assert_eq!(status(anyhow::anyhow!("no")), REFUSED);
+        assert_eq!(status(refused(ErrorCode::AccessDenied)), REFUSED);
+        for code in [ErrorCode::ResourceNotFound, ErrorCode::NotFound, ErrorCode::NoSuchEntity] {
+            assert_eq!(status(with_hint(refused(code), "look elsewhere".to_owned())), NOT_FOUND);
+        }
+        let why = client::Why::Answer(Refusal {
+            code: Some(ErrorCode::ServiceUnavailable),
+            reason: "ServiceUnavailable".to_owned(),
+            message: NODE_IS_SEALED.to_owned(),
+            request_id: None,
+        });
+        let sealed = client::Error::Unavailable(client::AttemptError { endpoint: "n:1".to_owned(), why });
+        assert_eq!(status(sealed.into()), SEALED);
+    }
+
+    #[test]
+    fn an_error_is_json_with_its_parts() {
+        let error = with_hint(refused(ErrorCode::ResourceNotFound), "look elsewhere".to_owned());
+        let told = Told::of(&error);
+        assert_eq!(told.text, "ResourceNotFoundException: No. (request r-1)");
+        let expected = json!({ "Error": {
+            "Code": "ResourceNotFoundException",
+            "Message": "No.",
+            "Hint": "look elsewhere",
+            "RequestId": "r-1",
+        }});
+        assert_eq!(told.json(), expected);
+    }
+}

@@ -1,0 +1,195 @@
+//! The sources of a secret value: stdin, a file, or a prompt.
+//!
+//! A value is stored byte for byte. Whatever an editor or a shell may have added to it is told to the person, who
+//! decides.
+
+use std::fs::File;
+use std::io::{self, IsTerminal, Read};
+
+use anyhow::Context;
+use types::report::Usage;
+use types::{Plaintext, limits};
+use zeroize::Zeroizing;
+
+use crate::commands::secret::args::{Refused, ValueArgs};
+use crate::output::warn;
+use crate::prompt;
+
+const WHY_NOT: &str = "a value on the command line is refused, because other users see it in the process list and the \
+                       shell keeps it in its history: give it on stdin, with --from-file FILE, or at the prompt";
+const UTF16: &str = "the value is UTF-16 text, in which few programs expect a password: save it as UTF-8, or give --binary to \
+                     store these bytes";
+/// Bytes that are read at most: more than a value and the line breaks after it, so that the server rejects the rest.
+const READ_BYTES: usize = limits::SECRET_VALUE_BYTES + 64;
+
+/// Reads the value from where the arguments say.
+///
+/// # Errors
+/// [`Usage`] for a value among the arguments, and for text in UTF-16; otherwise why it cannot be read. No error holds a
+/// part of the value.
+pub(crate) fn read(args: &ValueArgs) -> anyhow::Result<Plaintext> {
+    refuse_on_command_line(&args.refused)?;
+    let file = args.from_file.as_deref().filter(|path| path.as_os_str() != "-");
+    let is_typed = args.from_file.is_none() && io::stdin().is_terminal();
+    let (value, source) = match file {
+        Some(path) => {
+            let file = File::open(path).with_context(|| format!("cannot open {}", path.display()))?;
+            let value = bounded(file).with_context(|| format!("cannot read the value from {}", path.display()))?;
+            (value, path.display().to_string())
+        }
+        None if is_typed => {
+            let typed = prompt::hidden("Value (not shown): ", limits::SECRET_VALUE_BYTES + 1)?;
+            (Plaintext::copy_from(typed.unwrap_or_default().as_bytes()), "the line".to_owned())
+        }
+        None => (bounded(io::stdin().lock()).context("cannot read the value from stdin")?, "stdin".to_owned()),
+    };
+    let value = if args.trim { Plaintext::copy_from(without_line_end(value.expose_secret())) } else { value };
+    anyhow::ensure!(!value.is_empty(), "{source} is empty, and a value has at least one byte");
+    if !args.binary {
+        if is_utf16(value.expose_secret()) {
+            return Err(Usage(UTF16.to_owned()).into());
+        }
+        additions(value.expose_secret()).for_each(warn);
+    }
+    Ok(value)
+}
+
+/// Refuses a value among the arguments, with the reason.
+pub(crate) fn refuse_on_command_line(refused: &Refused) -> anyhow::Result<()> {
+    if refused.is_there() {
+        return Err(Usage(WHY_NOT.to_owned()).into());
+    }
+    Ok(())
+}
+
+fn bounded(source: impl Read) -> io::Result<Plaintext> {
+    let mut bytes = Zeroizing::new(Vec::with_capacity(READ_BYTES));
+    source.take(READ_BYTES as u64).read_to_end(&mut bytes)?;
+    Ok(Plaintext::copy_from(&bytes))
+}
+
+/// Removes the final line break and the blank lines after it. Spaces at the end of the last line stay.
+fn without_line_end(value: &[u8]) -> &[u8] {
+    // The input was cut off, and must stay too long to be stored.
+    if value.len() >= READ_BYTES {
+        return value;
+    }
+    let (content, blank) = value.split_at(value.trim_ascii_end().len());
+    let spaces = blank.iter().take_while(|byte| !b"\r\n".contains(byte)).count();
+    &value[..content.len() + spaces]
+}
+
+fn is_utf16(value: &[u8]) -> bool {
+    value.starts_with(b"\xff\xfe") || value.starts_with(b"\xfe\xff")
+}
+
+/// Warnings of bytes that a person does not see in a value, and probably did not mean.
+fn additions(value: &[u8]) -> impl Iterator<Item = &'static str> {
+    let line = without_line_end(value);
+    let found = [
+        (
+            line.len() < value.len() && !line.contains(&b'\n'),
+            "the value ends with a newline, which is stored; --trim leaves it out",
+        ),
+        (
+            !line.contains(&b'\n') && line.trim_ascii().len() < line.len(),
+            "the value begins or ends with a space, which is stored",
+        ),
+        (
+            value.starts_with(b"\xef\xbb\xbf"),
+            "the value begins with a byte-order mark, which is stored; save the file as UTF-8 without one",
+        ),
+        (
+            value.contains(&0),
+            "the value has NUL characters, which are stored; UTF-16 without a byte-order mark looks so",
+        ),
+    ];
+    found.into_iter().filter(|(is_there, _)| *is_there).map(|(_, warning)| warning)
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::*;
+    use crate::commands::secret::args::SecretCommand;
+    use crate::parser::{Cli, Command};
+
+    #[test]
+    fn a_value_that_is_too_long_stays_too_long_without_its_line_end() {
+        let long = vec![b'x'; limits::SECRET_VALUE_BYTES * 2];
+        assert_eq!(bounded(long.as_slice()).unwrap().len(), READ_BYTES);
+        for at in [0, 1, 64, 100] {
+            let mut lines = long.clone();
+            lines[limits::SECRET_VALUE_BYTES..=limits::SECRET_VALUE_BYTES + at].fill(b'\n');
+            let read = bounded(lines.as_slice()).unwrap();
+            assert!(without_line_end(read.expose_secret()).len() > limits::SECRET_VALUE_BYTES, "{at}");
+        }
+        assert_eq!(bounded(&b"with a line end\n"[..]).unwrap().expose_secret(), b"with a line end\n");
+    }
+
+    #[test]
+    fn a_value_is_stored_byte_for_byte_unless_its_line_end_is_to_go() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("value");
+        let read = |value: &[u8], trim, binary| {
+            std::fs::write(&path, value).unwrap();
+            let args = ValueArgs { from_file: Some(path.clone()), trim, binary, refused: Refused::default() };
+            read(&args).map(|value| value.expose_secret().to_vec())
+        };
+        for (value, trimmed) in [
+            (&b"pw\n"[..], &b"pw"[..]),
+            (b"pw\r\n", b"pw"),
+            (b"pw\n\n", b"pw"),
+            (b"a\n\nb\r\n \r\n", b"a\n\nb"),
+            (b" pw \r", b" pw "),
+            (b"\xef\xbb\xbfpw", b"\xef\xbb\xbfpw"),
+        ] {
+            assert_eq!(read(value, false, false).unwrap(), value);
+            assert_eq!(read(value, true, false).unwrap(), trimmed, "{value:?}");
+        }
+        let utf16 = b"\xff\xfep\0w\0";
+        assert_eq!(read(utf16, false, true).unwrap(), utf16);
+        let refused = read(utf16, false, false).unwrap_err();
+        assert!(refused.is::<Usage>() && refused.to_string().contains("UTF-16"), "{refused}");
+        for (value, trim) in [(&b""[..], false), (b"\n", true)] {
+            let refused = read(value, trim, false).unwrap_err().to_string();
+            assert!(refused.starts_with(&format!("{} is empty", path.display())), "{refused}");
+        }
+    }
+
+    #[test]
+    fn only_what_a_person_does_not_see_is_warned_of() {
+        let warned = |value: &[u8]| additions(value).map(|warning| warning.contains("--trim")).collect::<Vec<_>>();
+        for value in [&b"pw"[..], b"p w", b"-----BEGIN\nkey\n", b"{\n}\n"] {
+            assert_eq!(warned(value), [false; 0], "{value:?}");
+        }
+        for value in [&b"pw\n"[..], b"pw\r\n", b"pw\r", b"pw\n\n", b"\n"] {
+            assert_eq!(warned(value), [true], "{value:?}");
+        }
+        assert_eq!(warned(b"\xef\xbb\xbfpw\n"), [true, false]);
+        assert_eq!(warned(b"pw "), [false]);
+        assert_eq!(warned(b"p\0w\0"), [false]);
+    }
+
+    #[test]
+    fn a_value_among_the_arguments_is_refused_with_the_reason() {
+        for arguments in [
+            &["secret", "create", "s", "hunter2"][..],
+            &["secret", "put", "s", "--secret-string", "hunter2"],
+            &["secret", "update", "s", "hunter2"],
+            &["secret", "update", "s", "--value=hunter2", "--description", "d"],
+        ] {
+            let cli = Cli::try_parse_from([&["conclave"], arguments].concat()).unwrap();
+            let refused = match cli.command {
+                Command::Secret(SecretCommand::Create { value, .. } | SecretCommand::Put { value, .. }) => {
+                    read(&value).unwrap_err()
+                }
+                Command::Secret(SecretCommand::Update { refused, .. }) => refuse_on_command_line(&refused).unwrap_err(),
+                other => panic!("{other:?}"),
+            };
+            assert!(refused.is::<Usage>());
+            assert!(!format!("{refused:#}").contains("hunter2"));
+        }
+    }
+}

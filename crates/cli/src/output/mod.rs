@@ -1,0 +1,186 @@
+//! The output of commands: text for people, JSON for programs.
+//!
+//! Lines of text that a program may read stay as they are, release by release. On a terminal the same answer is a table
+//! with headings, or a sentence.
+
+pub(crate) mod format;
+pub mod progress;
+pub(crate) mod stdio;
+
+use std::env;
+use std::io::{self, Write};
+
+use clap::ValueEnum;
+use serde::Serialize;
+use types::report::Usage;
+
+/// The variable with the form of answers for which no option is given.
+const VARIABLE: &str = "CONCLAVE_OUTPUT";
+/// Spaces between two columns.
+const GAP: usize = 2;
+
+/// The form of a command's answer on stdout.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
+pub enum Output {
+    /// For people: tables with headings on a terminal, plain lines elsewhere.
+    #[default]
+    Text,
+    /// Tables with headings everywhere.
+    Table,
+    /// One JSON value; errors are JSON on stderr.
+    Json,
+    /// Rows for a spreadsheet, of `usage report` alone.
+    Csv,
+}
+
+impl Output {
+    /// The form that the option or the environment chooses.
+    ///
+    /// # Errors
+    /// [`Usage`] for a variable that names none, and for CSV unless the command has it.
+    pub(crate) fn chosen(option: Option<Self>, has_csv: bool) -> Result<Self, Usage> {
+        let chosen = match (option, env::var(VARIABLE)) {
+            (Some(output), _) => Ok(output),
+            (None, Ok(name)) if !name.is_empty() => Self::from_str(&name, true)
+                .map_err(|_| Usage(format!("{VARIABLE} is {name:?}, and must be one of text, table, json"))),
+            (None, _) => Ok(Self::default()),
+        };
+        match chosen? {
+            Self::Csv if !has_csv => Err(Usage("only `usage report` has CSV; choose text, table or json".to_owned())),
+            output => Ok(output),
+        }
+    }
+
+    /// Returns whether a person reads the answer, who wants headings.
+    pub(crate) fn is_for_a_person(self) -> bool {
+        self == Self::Table || self == Self::Text && stdio::stdout_is_terminal()
+    }
+
+    /// Prints `json` or what `text` writes.
+    pub fn print(
+        self,
+        json: &impl Serialize,
+        text: impl FnOnce(&mut dyn Write) -> io::Result<()>,
+    ) -> anyhow::Result<()> {
+        let mut out = stdio::stdout();
+        match self {
+            Self::Text | Self::Table | Self::Csv => text(&mut out)?,
+            Self::Json => {
+                serde_json::to_writer_pretty(&mut out, json)?;
+                writeln!(out)?;
+            }
+        }
+        out.flush()?;
+        Ok(())
+    }
+
+    /// Prints `json`, a table for a person, or the lines for a program.
+    pub(crate) fn print_table(
+        self,
+        json: &impl Serialize,
+        table: impl FnOnce() -> Table,
+        lines: impl FnOnce(&mut dyn Write) -> io::Result<()>,
+    ) -> anyhow::Result<()> {
+        let is_for_a_person = self.is_for_a_person();
+        self.print(json, |out| if is_for_a_person { table().write(out) } else { lines(out) })
+    }
+
+    /// Prints `json`, a sentence for a person, or the line for a program.
+    pub(crate) fn print_done(self, json: &impl Serialize, sentence: &str, line: &str) -> anyhow::Result<()> {
+        let text = if self.is_for_a_person() { sentence } else { line };
+        self.print(json, |out| if text.is_empty() { Ok(()) } else { writeln!(out, "{text}") })
+    }
+}
+
+/// Rows below headings.
+#[derive(Debug)]
+pub(crate) struct Table {
+    headings: Vec<String>,
+    rows: Vec<Vec<String>>,
+    /// Characters of each column.
+    widths: Vec<usize>,
+}
+
+impl Table {
+    pub(crate) fn new<H: Into<String>>(headings: impl IntoIterator<Item = H>) -> Self {
+        let headings: Vec<String> = headings.into_iter().map(Into::into).collect();
+        let widths = headings.iter().map(|heading| heading.chars().count()).collect();
+        Self { headings, rows: Vec::new(), widths }
+    }
+
+    /// Adds a row, with a text for each heading.
+    pub(crate) fn row<C: Into<String>>(&mut self, cells: impl IntoIterator<Item = C>) {
+        // Escaping changes a cell's width, so it cannot be left to the writer.
+        let row: Vec<String> = cells.into_iter().map(|cell| stdio::escape(&cell.into())).collect();
+        for (width, cell) in self.widths.iter_mut().zip(&row) {
+            *width = (*width).max(cell.chars().count());
+        }
+        self.rows.push(row);
+    }
+
+    /// Adds many rows.
+    pub(crate) fn with<C: Into<String>, R: IntoIterator<Item = C>>(
+        mut self,
+        rows: impl IntoIterator<Item = R>,
+    ) -> Self {
+        rows.into_iter().for_each(|row| self.row(row));
+        self
+    }
+
+    /// Writes headings and rows.
+    pub(crate) fn write(&self, out: &mut dyn Write) -> io::Result<()> {
+        self.write_row(out, &self.headings)?;
+        self.write_rows(out)
+    }
+
+    /// Writes the rows alone: the next part of a long table.
+    pub(crate) fn write_rows(&self, out: &mut dyn Write) -> io::Result<()> {
+        self.rows.iter().try_for_each(|row| self.write_row(out, row))
+    }
+
+    /// Forgets the rows that are written, and keeps the widths of the columns.
+    pub(crate) fn clear(&mut self) {
+        self.rows.clear();
+    }
+
+    fn write_row(&self, out: &mut dyn Write, cells: &[String]) -> io::Result<()> {
+        let mut line = String::new();
+        for (cell, width) in cells.iter().zip(&self.widths) {
+            line.push_str(cell);
+            line.extend(std::iter::repeat_n(' ', width + GAP - cell.chars().count()));
+        }
+        writeln!(out, "{}", line.trim_end())
+    }
+}
+
+/// Warns on stderr.
+pub fn warn(text: &str) {
+    say("warning: ", text);
+}
+
+/// Tells on stderr what is no part of the answer.
+pub(crate) fn note(text: &str) {
+    say("", text);
+}
+
+fn say(what: &str, text: &str) {
+    // The command goes on, also if nobody reads it.
+    let _unread = stdio::write_document(&mut stdio::stderr(), &format!("{what}{text}"));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn columns_are_as_wide_as_their_widest_cell() {
+        let mut table = Table::new(["NAME", "CHANGED"]).with([["prod/db", "today"], ["ä", "a\x1b[2Jb\n"]]);
+        let mut out = Vec::new();
+        table.write(&mut out).unwrap();
+        table.clear();
+        table.row(["b", "c"]);
+        table.write_rows(&mut out).unwrap();
+        let expected = "NAME     CHANGED\nprod/db  today\nä        a\\u001b[2Jb\\n\nb        c\n";
+        assert_eq!(String::from_utf8(out).unwrap(), expected);
+    }
+}

@@ -1,0 +1,149 @@
+//! Command lines as users of other tools type them.
+//!
+//! `--secret-id prod/db`, as `aws` wants it, is taken where the name is an argument of its own here. `conclave get` is
+//! refused with the command that is meant.
+
+use std::ffi::OsString;
+
+use clap::error::{ContextKind, ContextValue, ErrorKind};
+use clap::{CommandFactory, Error, FromArgMatches};
+
+use super::{Cli, help};
+
+/// Commands whose subcommands are looked through for a word that stands alone, in this order.
+const GROUPS: [&str; 4] = ["secret", "cluster", "operator", "key"];
+/// Words of other tools.
+const SYNONYMS: [(&str, &str); 6] =
+    [("ls", "list"), ("rm", "delete"), ("read", "get"), ("write", "put"), ("set", "put"), ("new", "create")];
+
+/// Reads the command line of this process. Ends the process for one that is wrong, and after help.
+pub(crate) fn parse() -> Cli {
+    let words: Vec<OsString> = std::env::args_os().collect();
+    read(&words).unwrap_or_else(|error| error.exit())
+}
+
+fn read(words: &[OsString]) -> Result<Cli, Error> {
+    let error = match read_exactly(words) {
+        Ok(cli) => return Ok(cli),
+        Err(error) => error,
+    };
+    match error.kind() {
+        ErrorKind::UnknownArgument => match with_arguments(words) {
+            Some(words) => read_exactly(&words),
+            None => Err(error),
+        },
+        ErrorKind::InvalidSubcommand => Err(with_tip(error, words)),
+        _ => Err(error),
+    }
+}
+
+fn read_exactly(words: &[OsString]) -> Result<Cli, Error> {
+    let mut command = help::command();
+    let mut matches = command.try_get_matches_from_mut(words)?;
+    Cli::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command))
+}
+
+/// Puts the values of options that are arguments here into their places; `None` if there are none.
+fn with_arguments(words: &[OsString]) -> Option<Vec<OsString>> {
+    let command = Cli::command();
+    let (mut last, mut end) = (&command, 1);
+    for (place, word) in words.iter().enumerate().skip(1) {
+        if let Some(next) = last.find_subcommand(word) {
+            (last, end) = (next, place + 1);
+        }
+    }
+    let (before, behind) = words.split_at_checked(end)?;
+    let mut behind = behind.to_vec();
+    let mut values = Vec::new();
+    // The first ones only: behind an argument without a name there is no place for one with a name.
+    for argument in last.get_positionals() {
+        // Tags of `aws` are `Key=team,Value=payments`, which would be a tag named `Key` here.
+        if argument.get_id() == "tags" {
+            break;
+        }
+        match take(&mut behind, &format!("--{}", argument.get_id().as_str().replace('_', "-"))) {
+            Some(value) if value.as_encoded_bytes().starts_with(b"-") => return None,
+            Some(value) => values.push(value),
+            None => break,
+        }
+    }
+    (!values.is_empty()).then(|| [before, &values, &behind].concat())
+}
+
+/// Takes an option and its value out of the words.
+fn take(words: &mut Vec<OsString>, option: &str) -> Option<OsString> {
+    let with_value = format!("{option}=");
+    let place = words.iter().position(|word| word == option || word.to_string_lossy().starts_with(&with_value))?;
+    let word = words.remove(place);
+    match word.to_str().and_then(|word| word.strip_prefix(&with_value)) {
+        Some(value) => Some(value.into()),
+        None => (place < words.len()).then(|| words.remove(place)),
+    }
+}
+
+/// Names the command that a word alone stands for.
+fn with_tip(mut error: Error, words: &[OsString]) -> Error {
+    let Some(ContextValue::String(typed)) = error.get(ContextKind::InvalidSubcommand) else { return error };
+    let is_first = words.get(1).is_some_and(|word| word.as_os_str() == typed.as_str());
+    if let Some(meant) = meant(typed).filter(|_| is_first) {
+        error.remove(ContextKind::SuggestedSubcommand);
+        let tip = format!("the command is `conclave {meant}`");
+        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
+    }
+    error
+}
+
+fn meant(typed: &str) -> Option<String> {
+    let name = SYNONYMS.iter().find(|(word, _)| *word == typed).map_or(typed, |(_, name)| *name);
+    let command = Cli::command();
+    let has_it = |group: &&&str| command.find_subcommand(group).is_some_and(|it| it.find_subcommand(name).is_some());
+    GROUPS.iter().find(has_it).map(|group| format!("{group} {name}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::commands::secret::args::SecretCommand;
+    use crate::parser::Command;
+
+    fn words(line: &str) -> Vec<OsString> {
+        line.split(' ').map(OsString::from).collect()
+    }
+
+    #[test]
+    fn options_of_aws_are_arguments_here() {
+        for line in [
+            "conclave secret get --secret-id prod/db",
+            "conclave secret get --version-stage AWSCURRENT --secret-id=prod/db",
+            "conclave --output json secret get --secret-id prod/db",
+        ] {
+            let Command::Secret(SecretCommand::Get { secret_id, .. }) = read(&words(line)).unwrap().command else {
+                panic!("{line}");
+            };
+            assert_eq!(secret_id, "prod/db");
+        }
+        let tagged = read(&words("conclave secret tag --secret-id prod/db a=b")).unwrap().command;
+        let Command::Secret(SecretCommand::Tag { secret_id, tags, .. }) = tagged else { panic!("{tagged:?}") };
+        assert_eq!((secret_id.as_str(), tags), ("prod/db", vec!["a=b".to_owned()]));
+        assert!(read(&words("conclave secret create --name prod/db")).is_ok());
+        for line in ["conclave secret get --secret-id", "conclave secret get x --nothing y"] {
+            assert!(read(&words(line)).is_err(), "{line}");
+        }
+    }
+
+    #[test]
+    fn a_word_alone_is_answered_with_the_whole_command() {
+        let told = |line: &str| read(&words(line)).unwrap_err().to_string();
+        for (line, command) in [
+            ("conclave get prod/db", "`conclave secret get`"),
+            ("conclave list", "`conclave secret list`"),
+            ("conclave ls", "`conclave secret list`"),
+            ("conclave status", "`conclave cluster status`"),
+            ("conclave unseal", "`conclave operator unseal`"),
+        ] {
+            assert!(told(line).contains(command), "{}", told(line));
+        }
+        assert!(told("conclave secert").contains("'secret'"));
+        assert!(!told("conclave key status").contains("cluster status"));
+    }
+}

@@ -1,0 +1,241 @@
+//! The command line as people see it: examples above the options, and names of secrets under the Tab key.
+
+use clap::{Arg, Command, CommandFactory};
+use clap_complete::{ArgValueCandidates, ArgValueCompleter};
+
+use super::Cli;
+use crate::commands::completions::names;
+
+/// The help of a command: its examples stand above its options, of which those of the connection come last.
+const TEMPLATE: &str = "{before-help}{about-with-newline}\n{usage-heading} {usage}{after-help}\n\n{all-args}";
+
+/// Examples by the words of their command. A test reads each as a command line.
+const EXAMPLES: &[(&str, &[&str])] = &[
+    (
+        "",
+        &[
+            "conclave dev                                        # a cluster on this machine",
+            "printf %s 'correct horse' | conclave secret create prod/db",
+            "conclave secret get prod/db",
+        ],
+    ),
+    (
+        "secret create",
+        &[
+            "conclave secret create prod/db                      # asks for the value",
+            "conclave secret create prod/db --from-file db.json --description 'the main database'",
+            "conclave secret random-password | conclave secret create prod/api --tag team=payments",
+        ],
+    ),
+    (
+        "secret get",
+        &[
+            "conclave secret get prod/db",
+            "conclave secret get prod/db --field password        # of a JSON object",
+            "conclave secret get prod/db --version-stage AWSPREVIOUS",
+            "conclave secret get prod/keystore > keystore.p12",
+        ],
+    ),
+    (
+        "secret put",
+        &[
+            "conclave secret put prod/db --from-file db.json",
+            "printf %s 'battery staple' | conclave secret put prod/api",
+        ],
+    ),
+    (
+        "secret list",
+        &[
+            "conclave secret list --name prod/",
+            "conclave secret list --long --tag team=payments",
+            "conclave secret list --search database --output json",
+        ],
+    ),
+    ("secret versions", &["conclave secret versions prod/db --include-deprecated"]),
+    (
+        "secret delete",
+        &[
+            "conclave secret delete prod/old --recovery-window-in-days 7",
+            "conclave secret delete prod/old --force-delete-without-recovery",
+        ],
+    ),
+    ("secret restore", &["conclave secret restore prod/old"]),
+    (
+        "secret recover",
+        &[
+            "conclave secret recover prod/db --at 2026-12-24T02:00Z",
+            "conclave secret recover prod/db --at 2026-12-24T02:00Z --as prod/db-of-yesterday",
+        ],
+    ),
+    ("secret access", &["conclave secret access prod/db", "conclave secret access prod/db --since 7d --output json"]),
+    ("secret history", &["conclave secret history prod/db"]),
+    ("secret diff", &["conclave secret diff prod/db 6 7", "conclave secret diff stage/db prod/db --exit-code"]),
+    ("secret rollback", &["conclave secret rollback prod/db --to 6"]),
+    ("secret unused", &["conclave secret unused --days 180"]),
+    ("secret update", &["conclave secret update prod/db --description 'the second database' --kms-key-id alias/app"]),
+    ("secret stage", &["conclave secret stage prod/db blue --move-to-version-id 6c155336-210f-43ee-9d2d-57a29a32e31c"]),
+    ("secret tag", &["conclave secret tag prod/db team=payments owner=anna"]),
+    ("secret untag", &["conclave secret untag prod/db owner"]),
+    (
+        "secret rotate",
+        &["conclave secret rotate prod/db --automatically-after-days 30 \\\n      --rotation-lambda-arn \
+             arn:aws:lambda:us-east-1:123456789012:function:pg"],
+    ),
+    ("secret rotation", &["conclave secret rotation prod/db", "conclave secret rotation prod/db --retry"]),
+    ("secret replicate", &["conclave secret replicate prod/db eu-west-1 us-west-2"]),
+    ("secret random-password", &["conclave secret random-password --password-length 20 --exclude-punctuation"]),
+    ("secret policy put", &["conclave secret policy put prod/db --from-file policy.json"]),
+    ("key create", &["conclave key create --description app"]),
+    ("key alias create", &["conclave key alias create alias/app 1234abcd-12ab-34cd-56ef-1234567890ab"]),
+    ("key encrypt", &["printf %s hunter2 | conclave key encrypt alias/app --context app=billing"]),
+    ("iam create-user", &["conclave iam create-user --user-name billing"]),
+    ("iam create-access-key", &["conclave iam create-access-key --user-name billing --output json > billing.json"]),
+    (
+        "iam put-user-policy",
+        &["conclave iam put-user-policy --user-name billing --policy-name read \\\n      --policy-document \
+             file://policy.json"],
+    ),
+    (
+        "policy explain",
+        &["conclave policy explain --principal billing --action secretsmanager:GetSecretValue --resource prod/db"],
+    ),
+    ("policy lint", &["conclave policy lint --from-file policy.json"]),
+    (
+        "policy who",
+        &["conclave policy who prod/db", "conclave policy who prod/db --action secretsmanager:PutSecretValue"],
+    ),
+    ("console", &["conclave console", "conclave console --print"]),
+    ("policy replay", &["conclave policy replay --policy policy.json --user billing --since 30d"]),
+    (
+        "audit lookup",
+        &[
+            "conclave audit lookup --resource prod/db --since 7d",
+            "conclave audit lookup --user anna --error AccessDenied",
+        ],
+    ),
+    ("audit tail", &["conclave audit tail --event GetSecretValue", "conclave audit tail --output json >> events.json"]),
+    (
+        "login",
+        &[
+            "conclave login --cluster prod --endpoints node-1:7400,node-2:7400 \\\n      --ca client-ca.pem --cert anna.pem \
+             --key anna.key",
+            "conclave login --cluster prod                       # with the access key of `aws`, or what `env` names",
+            "conclave login --role-arn arn:aws:iam::123456789012:role/admin \\\n      --mfa-serial \
+             arn:aws:iam::123456789012:mfa/anna",
+        ],
+    ),
+    ("logout", &["conclave logout", "conclave logout --cluster prod"]),
+    ("whoami", &["conclave whoami", "conclave whoami --cluster prod --output json"]),
+    (
+        "restore",
+        &[
+            "conclave restore /mnt/backup --at 2026-12-24T02:00Z --keyfile root.keyfile --check",
+            "conclave restore /mnt/backup --keyfile root.keyfile --host node1.example.com",
+        ],
+    ),
+    ("cluster status", &["conclave cluster status", "conclave cluster status --output json"]),
+    ("cluster add-node", &["conclave cluster add-node 2 --peer-addr node-2:7401 --client-addr node-2:7400"]),
+    ("cluster resume", &["conclave cluster resume", "conclave cluster resume --yes --output json"]),
+    ("cluster upgrade", &["conclave cluster upgrade status", "conclave cluster upgrade finalize"]),
+    (
+        "cluster authority",
+        &["conclave cluster authority rotate node", "conclave cluster authority rotate server --drop"],
+    ),
+    ("cluster client-ca", &["conclave cluster client-ca add next-ca.pem"]),
+    ("backup create", &["conclave backup create --to /mnt/backup", "conclave backup create --to s3://backup/prod"]),
+    (
+        "backup check",
+        &["conclave backup check /mnt/backup/conclave-7f0c1c9e-e1-i48211907.backup --keyfile root.keyfile"],
+    ),
+    (
+        "backup schedule set",
+        &["conclave backup schedule set --to s3://backup/prod --full 'cron(0 2 * * ? *)' \\\n      --every 5m \
+             --keep 30d --credentials-secret ops/s3"],
+    ),
+    ("usage report", &["conclave usage report --month 2026-11 --by tag:team --output csv"]),
+    ("account create", &["conclave account create payments"]),
+    (
+        "rotator create",
+        &["conclave rotator create pg --builtin postgres --allow-host db.internal --allow-user 'app_*'"],
+    ),
+    (
+        "completions",
+        &[
+            "conclave completions bash > ~/.local/share/bash-completion/completions/conclave",
+            "conclave completions zsh > ~/.zfunc/_conclave",
+        ],
+    ),
+];
+
+/// The whole command line.
+pub(crate) fn command() -> Command {
+    dressed(Cli::command(), "")
+}
+
+fn dressed(command: Command, words: &str) -> Command {
+    let command = command.help_template(TEMPLATE).mut_args(completed);
+    let command = match EXAMPLES.iter().find(|(of, _)| *of == words) {
+        Some((_, lines)) => command.after_help(format!("Examples:\n  {}", lines.join("\n  "))),
+        None => command,
+    };
+    command.mut_subcommands(|command| {
+        let words = format!("{words} {}", command.get_name());
+        dressed(command, words.trim_start())
+    })
+}
+
+/// Lets shells complete what only the cluster or the user's files know.
+fn completed(argument: Arg) -> Arg {
+    match argument.get_id().as_str() {
+        "secret_id" => argument.add(ArgValueCompleter::new(names::of_secrets)),
+        "cluster" => argument.add(ArgValueCandidates::new(names::of_clusters)),
+        _ => argument,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The arguments of the last `conclave` in a line of a shell.
+    fn arguments(line: &str) -> Vec<String> {
+        let (_, command) = line.rsplit_once("conclave ").unwrap();
+        let mut words = vec![String::new()];
+        let mut quoted = false;
+        for letter in command.replace("\\\n", " ").chars() {
+            match letter {
+                '\'' => quoted = !quoted,
+                '#' | '>' | '|' if !quoted => break,
+                ' ' if !quoted => words.push(String::new()),
+                letter => words.last_mut().unwrap().push(letter),
+            }
+        }
+        words.retain(|word| !word.is_empty());
+        words
+    }
+
+    #[test]
+    fn every_example_is_one_of_its_command() {
+        for (words, lines) in EXAMPLES {
+            for line in *lines {
+                let arguments = arguments(line);
+                assert!(arguments.join(" ").starts_with(words), "{words}: {line}");
+                let read = command().try_get_matches_from([vec!["conclave".to_owned()], arguments].concat());
+                assert!(read.is_ok(), "{line}: {}", read.unwrap_err());
+            }
+        }
+    }
+
+    #[test]
+    fn help_ends_with_the_options_that_all_commands_have() {
+        let mut command = command();
+        command.build();
+        let get = command.find_subcommand_mut("secret").unwrap().find_subcommand_mut("get").unwrap();
+        let help = get.render_long_help().to_string();
+        let place = |text: &str| help.find(text).unwrap_or_else(|| panic!("no {text} in {help}"));
+        assert!(place("Examples:") < place("Options:") && place("--field") < place("Connection and output:"));
+        for last in ["--cluster", "--endpoints", "--region", "--output"] {
+            assert!(place(last) > place("Connection and output:"), "{last}");
+        }
+    }
+}

@@ -1,0 +1,196 @@
+//! The terminal while secrets are typed: nothing is shown from the first prompt until the command ends.
+//!
+//! Echo stays off between two prompts too, because a pasted text arrives while the command is busy with the line
+//! before. What was pasted and not read is thrown away at the end, or the shell would show it, run it and keep it in
+//! its history.
+
+use std::fs::OpenOptions;
+use std::io::{self, Write};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, Termios, tcgetattr, tcsetattr};
+use tokio::signal::unix::{Signal, SignalKind, signal};
+use zeroize::{Zeroize, Zeroizing};
+
+use crate::output::stdio;
+
+/// The terminal's settings before the first prompt; `None` while it shows what is typed.
+static SHOWN: Mutex<Option<Termios>> = Mutex::new(None);
+
+/// The last words of an interrupted command.
+static LAST_WORDS: Mutex<Option<String>> = Mutex::new(None);
+
+/// Signals that end a command, Ctrl-C among them.
+const ENDING: [SignalKind; 4] =
+    [SignalKind::interrupt(), SignalKind::terminate(), SignalKind::hangup(), SignalKind::quit()];
+/// Exit status of a command that a signal has ended, as shells count it, without the signal's number.
+const ENDED_BY_SIGNAL: i32 = 128;
+
+const DELETE: u8 = 0x7f;
+const BACKSPACE: u8 = 0x08;
+/// Ctrl-D.
+const END: u8 = 0x04;
+/// Ctrl-U.
+const CLEAR: u8 = 0x15;
+
+/// Hides typed characters until [`show`] or the end of the process, in whatever way it ends.
+fn hide() -> io::Result<()> {
+    let mut shown = lock();
+    if shown.is_some() {
+        return Ok(());
+    }
+    let before = tcgetattr(io::stdin())?;
+    watch_signals()?;
+    let default_hook = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        show();
+        default_hook(panic);
+    }));
+    tcsetattr(io::stdin(), OptionalActions::Now, &hidden(&before))?;
+    *shown = Some(before);
+    Ok(())
+}
+
+/// Puts the terminal back as it was before the first prompt.
+pub(super) fn show() {
+    if let Some(before) = lock().take() {
+        // A terminal that is gone shows nothing.
+        let _gone = tcsetattr(io::stdin(), OptionalActions::Flush, &before);
+    }
+}
+
+pub(super) fn if_interrupted(words: Option<String>) {
+    *LAST_WORDS.lock().unwrap_or_else(PoisonError::into_inner) = words;
+}
+
+fn lock() -> MutexGuard<'static, Option<Termios>> {
+    SHOWN.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Without echo, and byte by byte: a terminal that collects lines cuts them at 4095 bytes without a word.
+fn hidden(before: &Termios) -> Termios {
+    let mut hidden = before.clone();
+    hidden.local_modes -= LocalModes::ECHO | LocalModes::ECHONL | LocalModes::ICANON;
+    hidden.special_codes[SpecialCodeIndex::VMIN] = 1;
+    hidden.special_codes[SpecialCodeIndex::VTIME] = 0;
+    hidden
+}
+
+/// Has signals put the terminal back before they end the process, and hides again what is typed after Ctrl-Z and `fg`.
+fn watch_signals() -> io::Result<()> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build()?;
+    let entered = runtime.enter();
+    let ending = ENDING.map(|kind| signal(kind).map(|signal| (kind, signal)));
+    let ending = ending.into_iter().collect::<io::Result<Vec<(SignalKind, Signal)>>>()?;
+    let mut continued = signal(SignalKind::from_raw(rustix::process::Signal::CONT.as_raw()))?;
+    drop(entered);
+    std::thread::Builder::new().name("terminal".to_owned()).spawn(move || {
+        runtime.block_on(async move {
+            for (kind, mut signal) in ending {
+                tokio::spawn(async move {
+                    signal.recv().await;
+                    show();
+                    if let Some(words) = LAST_WORDS.lock().unwrap_or_else(PoisonError::into_inner).take() {
+                        let _gone = ask(&format!("\n{words}\n"));
+                    }
+                    std::process::exit(ENDED_BY_SIGNAL + kind.as_raw_value());
+                });
+            }
+            while continued.recv().await.is_some() {
+                if let Some(before) = &*lock() {
+                    let _gone = tcsetattr(io::stdin(), OptionalActions::Now, &hidden(before));
+                }
+            }
+        });
+    })?;
+    Ok(())
+}
+
+/// Asks for a line that is not shown, of `most` bytes at most; `None` for Ctrl-D at its beginning.
+pub(super) fn read_hidden(prompt: &str, most: usize) -> io::Result<Option<Zeroizing<String>>> {
+    hide()?;
+    ask(prompt)?;
+    let line = read_line(most, || {
+        let mut byte = [0];
+        let read = rustix::io::retry_on_intr(|| rustix::io::read(io::stdin(), &mut byte))?;
+        Ok((read > 0).then_some(byte[0]))
+    });
+    ask("\n")?;
+    line
+}
+
+/// Writes to the terminal that the operator looks at, wherever the output goes.
+pub(super) fn ask(prompt: &str) -> io::Result<()> {
+    let mut terminal: Box<dyn Write> = if stdio::stderr_is_terminal() {
+        Box::new(stdio::stderr())
+    } else {
+        match OpenOptions::new().write(true).open("/dev/tty") {
+            Ok(terminal) => Box::new(stdio::Escaped(terminal)),
+            Err(_) => Box::new(stdio::stderr()),
+        }
+    };
+    terminal.write_all(prompt.as_bytes())?;
+    terminal.flush()
+}
+
+/// Collects a line of what `next` gives, with the keys that correct it.
+fn read_line(most: usize, mut next: impl FnMut() -> io::Result<Option<u8>>) -> io::Result<Option<Zeroizing<String>>> {
+    // Never grows, so no part of it is left behind in a smaller allocation.
+    let mut line = Zeroizing::new(Vec::with_capacity(most));
+    loop {
+        match next()? {
+            Some(b'\n' | b'\r') => break,
+            None | Some(END) if line.is_empty() => return Ok(None),
+            None | Some(END) => break,
+            Some(DELETE | BACKSPACE) => {
+                // The whole character, of which only the first byte is none of 10xxxxxx.
+                while line.pop().is_some_and(|byte| byte & 0xc0 == 0x80) {}
+            }
+            Some(CLEAR) => line.zeroize(),
+            Some(byte) if line.len() < most => line.push(byte),
+            Some(_) => {
+                return Err(io::Error::new(io::ErrorKind::InvalidData, format!("it has more than {most} bytes")));
+            }
+        }
+    }
+    match String::from_utf8(std::mem::take(&mut *line)) {
+        Ok(line) => Ok(Some(Zeroizing::new(line))),
+        Err(error) => {
+            error.into_bytes().zeroize();
+            Err(io::Error::new(io::ErrorKind::InvalidData, "it is not UTF-8 text"))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn typed(keys: &[u8]) -> io::Result<Option<String>> {
+        let mut keys = keys.iter().copied();
+        Ok(read_line(8, || Ok(keys.next()))?.map(|line| line.to_string()))
+    }
+
+    #[test]
+    fn a_line_is_corrected_as_terminals_do() {
+        for (keys, line) in [
+            (&b"abc\ndef"[..], Some("abc")),
+            (b"\n", Some("")),
+            (b"ab\x7f\x7f\x7fc\r", Some("c")),
+            ("aé\u{8}b\n".as_bytes(), Some("ab")),
+            (b"abc\x15de\n", Some("de")),
+            (b"ab\x04", Some("ab")),
+            (b"\x04", None),
+            (b"", None),
+            (b"12345678\n", Some("12345678")),
+        ] {
+            assert_eq!(typed(keys).unwrap().as_deref(), line, "{keys:?}");
+        }
+    }
+
+    #[test]
+    fn what_cannot_be_taken_whole_is_refused() {
+        assert!(typed(b"123456789\n").unwrap_err().to_string().contains("more than 8 bytes"));
+        assert!(typed(b"\xff\n").unwrap_err().to_string().contains("not UTF-8"));
+    }
+}
