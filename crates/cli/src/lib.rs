@@ -1,8 +1,8 @@
 //! The command line: arguments, the commands of clients and operators, and their output.
 //!
-//! No request passes through this crate, so a release compiles it without optimization. Nodes and dev clusters stand in
-//! the binary, which gives them to [`run`]. It uses the public modules here, so that both sides read files, name faults
-//! and make certificates in the same way.
+//! `commands` has one directory per command, with its arguments and its implementation, and `parser` combines the
+//! arguments into one command line. `conclave server`, `dev` and `restore` are implemented by the binary, which passes
+//! them to [`run`]. The public modules are those that the binary needs for them.
 
 mod commands;
 mod connection;
@@ -21,9 +21,10 @@ use crate::output::Output;
 use crate::parser::{Command, aliases};
 
 pub use crate::commands::backup::{keyring, store};
+pub use crate::commands::dev::{DEV_SECRET_ACCESS_KEY, DevArgs, DevCommand};
 pub use crate::commands::operator;
 pub use crate::commands::restore::{RestoreArgs, Typed};
-pub use crate::parser::{DEV_SECRET_ACCESS_KEY, DevArgs, DevCommand, ServerArgs};
+pub use crate::commands::server::ServerArgs;
 
 /// Opens the barrier terms of the node with a configuration, by what needs no operator. Also returns the days for which
 /// that node keeps audit records.

@@ -1,4 +1,4 @@
-//! Commands that talk to a running cluster, with the `client` crate; and completions, which need none.
+//! The commands, each with its arguments and its implementation, and the client setup that they share.
 
 pub(crate) mod account;
 pub(crate) mod audit;
@@ -6,6 +6,7 @@ pub(crate) mod backup;
 pub(crate) mod cluster;
 pub(crate) mod completions;
 pub(crate) mod console;
+pub(crate) mod dev;
 pub(crate) mod iam;
 pub(crate) mod key;
 pub(crate) mod login;
@@ -13,8 +14,9 @@ pub mod operator;
 pub(crate) mod policy;
 pub(crate) mod restore;
 pub(crate) mod rotator;
-pub(crate) mod seal;
+mod seal;
 pub(crate) mod secret;
+pub(crate) mod server;
 pub(crate) mod usage;
 
 use std::future::Future;

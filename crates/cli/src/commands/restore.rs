@@ -11,6 +11,7 @@ use zeroize::Zeroizing;
 
 use super::backup::store::StoreArgs;
 use super::seal::args::{AttendedArgs, TokenArgs};
+use crate::parser::values::moment;
 use crate::prompt::{self, Shares};
 
 /// The configuration directory of the service that the package installs.
@@ -150,12 +151,6 @@ impl RestoreArgs {
         }
         Ok(typed)
     }
-}
-
-/// Reads a time with its offset from UTC.
-pub(crate) fn moment(text: &str) -> Result<Timestamp, String> {
-    let moment: jiff::Timestamp = text.parse().map_err(|_| "a time such as 2026-12-24T02:00Z".to_owned())?;
-    u64::try_from(moment.as_millisecond()).map(Timestamp::from_millis).map_err(|_| "a time after 1970".to_owned())
 }
 
 #[cfg(test)]

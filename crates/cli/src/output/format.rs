@@ -1,6 +1,8 @@
-//! Sizes and times as people say them.
+//! Formats sizes, durations and dates for display.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
+
+use types::Timestamp;
 
 /// Bytes in a unit that leaves up to three digits: `950 MB`.
 pub(crate) fn size(bytes: u64) -> String {
@@ -25,6 +27,31 @@ pub(crate) fn time(took: Duration) -> String {
 pub(crate) fn span(seconds: u64) -> String {
     let unit = [(86_400, 'd'), (3_600, 'h'), (60, 'm')].into_iter().find(|(unit, _)| seconds.is_multiple_of(*unit));
     unit.map_or_else(|| format!("{seconds}s"), |(unit, letter)| format!("{}{letter}", seconds / unit))
+}
+
+/// The date alone, for people.
+pub(crate) fn day(at: SystemTime) -> String {
+    date(at).chars().take_while(|letter| *letter != 'T').collect()
+}
+
+/// The date to the second, for tables.
+pub(crate) fn date_of_second(at: SystemTime) -> String {
+    let date = date(at);
+    date.split_once('.').map_or_else(|| date.clone(), |(second, _)| format!("{second}Z"))
+}
+
+/// RFC 3339 in UTC; a moment outside the calendar as its distance from 1970.
+pub(crate) fn date(at: SystemTime) -> String {
+    match jiff::Timestamp::try_from(at) {
+        Ok(timestamp) => timestamp.to_string(),
+        Err(_) => format!("{at:?}"),
+    }
+}
+
+/// A moment as people and programs read it.
+pub(crate) fn told_time(at: Timestamp) -> String {
+    let moment = i64::try_from(at.as_millis()).ok().and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok());
+    moment.map(|moment| moment.strftime("%Y-%m-%dT%H:%M:%SZ").to_string()).unwrap_or_default()
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@
 pub(crate) mod format;
 pub mod progress;
 pub(crate) mod stdio;
+pub(crate) mod value;
 
 use std::env;
 use std::io::{self, Write};

@@ -140,7 +140,7 @@ fn row(account: &Account) -> [String; 5] {
 }
 
 fn date(at: Timestamp) -> Option<String> {
-    SystemTime::try_from(at).ok().map(|moment| super::secret::date(moment).to_string())
+    SystemTime::try_from(at).ok().map(|moment| crate::output::format::date(moment).to_string())
 }
 
 #[cfg(test)]

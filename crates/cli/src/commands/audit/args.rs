@@ -1,12 +1,12 @@
 //! `conclave audit`.
 
-use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
 
-use super::verify_args::TrailCommand;
+use super::verify::TrailCommand;
 use crate::connection::Connection;
+use crate::parser::values::age;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum AuditCommand {
@@ -58,35 +58,6 @@ pub(crate) struct EventArgs {
     /// Events of all accounts, for operators of the cluster.
     #[arg(long)]
     pub(crate) all_accounts: bool,
-}
-
-/// The calls that a policy is tried on.
-#[derive(Debug, Args)]
-pub(crate) struct ReplayArgs {
-    /// File of the policy, `-` for stdin.
-    #[arg(long = "policy", value_name = "FILE")]
-    pub(crate) document: PathBuf,
-    /// Only calls of this user, or of this session of a role.
-    #[arg(long, value_name = "NAME")]
-    pub(crate) user: Option<String>,
-    /// Greatest age of the calls: 12h or 30d.
-    #[arg(long, value_name = "AGE", value_parser = age, default_value = "30d")]
-    pub(crate) since: Duration,
-}
-
-/// Reads a length of time with its unit.
-pub(crate) fn age(text: &str) -> Result<Duration, String> {
-    let wrong = || "a whole number with its unit, such as 30m, 12h or 7d".to_owned();
-    let unit = text.chars().last().ok_or_else(wrong)?;
-    let seconds = match unit {
-        's' => 1,
-        'm' => 60,
-        'h' => 3_600,
-        'd' => 86_400,
-        _ => return Err(wrong()),
-    };
-    let count: u32 = text[..text.len() - 1].parse().map_err(|_| wrong())?;
-    Ok(Duration::from_secs(u64::from(count) * seconds))
 }
 
 #[cfg(test)]

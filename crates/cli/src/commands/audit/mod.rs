@@ -3,7 +3,6 @@
 pub(crate) mod args;
 mod filter;
 mod verify;
-mod verify_args;
 
 use std::collections::BTreeSet;
 use std::io::{self, Write};

@@ -3,26 +3,59 @@
 use std::fs::{File, OpenOptions};
 use std::io::{BufWriter, Write};
 use std::os::unix::fs::OpenOptionsExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::Context;
 use audit::{Anchor, Head, KNOWN_GAP};
+use clap::{Args, Subcommand};
 use client::{NodeTrail, TrailChain, TrailFault};
 use files::read_text;
 use key_service::Barrier;
 use serde_json::{Value, json};
 use types::{ClusterId, NodeId, Timestamp};
 
-use super::verify_args::{TrailCommand, VerifyArgs};
 use crate::OpenBarrier;
 use crate::commands::connect;
+use crate::connection::Connection;
 use crate::error::Different;
 use crate::output::{Output, warn};
 
 /// First word of a line with an anchor, and the number of its words.
 const ANCHOR: &str = "conclave-anchor-1";
 const ANCHOR_WORDS: usize = 9;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum TrailCommand {
+    /// Verify that no audit record was changed or removed. Exits 1 on a fault, and 3 if there are only known gaps.
+    Verify(Box<VerifyArgs>),
+    /// Prints what the cluster remembers of the trail: signed lines, to be kept elsewhere.
+    Anchors {
+        #[command(flatten)]
+        connection: Connection,
+    },
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct VerifyArgs {
+    /// A copy of a node's folder `audit`, to be verified without the cluster.
+    #[arg(long, value_name = "DIR", requires = "config")]
+    pub(crate) offline: Option<PathBuf>,
+    /// Lines of `conclave audit anchors` that the copy is compared with.
+    #[arg(long, value_name = "FILE", requires = "offline")]
+    pub(crate) anchors: Option<PathBuf>,
+    /// The configuration of a node, whose keyring opens the copy.
+    #[arg(long, value_name = "FILE", requires = "offline")]
+    pub(crate) config: Option<PathBuf>,
+    /// A new file for the records in the clear, in the form of `deploy/audit-format.md`.
+    #[arg(long, value_name = "FILE", requires = "offline")]
+    pub(crate) extract: Option<PathBuf>,
+    /// Exit 0 if the only missing records are those that a restore has recorded as lost.
+    #[arg(long)]
+    pub(crate) allow_known_gaps: bool,
+    #[command(flatten)]
+    pub(crate) connection: Connection,
+}
 
 /// Runs a command that proves the audit trail.
 pub(crate) async fn run(command: TrailCommand, output: Output, open: OpenBarrier) -> anyhow::Result<()> {

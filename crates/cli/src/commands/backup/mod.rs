@@ -30,7 +30,7 @@ use self::args::BackupCommand;
 use self::keyring::OpeningArgs;
 use self::store::{StoreArgs, locate, place};
 use super::{block_on, connect};
-use crate::output::format::time;
+use crate::output::format::{time, told_time};
 use crate::output::progress::Progress;
 use crate::output::{Output, Table, note, stdio};
 
@@ -291,10 +291,4 @@ async fn rewrap(client: &Client, file: &Path, output: Output) -> anyhow::Result<
         writeln!(out, "{}: the backup of {day} opens with {opens_with}", file.display())?;
         writeln!(out, "copies of it open as before")
     })
-}
-
-/// A moment as people and programs read it.
-pub(super) fn told_time(at: Timestamp) -> String {
-    let moment = i64::try_from(at.as_millis()).ok().and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok());
-    moment.map(|moment| moment.strftime("%Y-%m-%dT%H:%M:%SZ").to_string()).unwrap_or_default()
 }

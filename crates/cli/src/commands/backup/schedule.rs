@@ -1,7 +1,10 @@
 //! `conclave backup schedule`.
 
 use std::io::{self, Write};
+use std::path::PathBuf;
+use std::time::Duration;
 
+use clap::Subcommand;
 use client::Client;
 use client::backups::{
     BackupSchedule, BackupStatus, DescribeBackupsRequest, DescribeBackupsResponse, MadeBackup,
@@ -10,16 +13,63 @@ use client::backups::{
 use serde_json::{Value, json};
 use types::Timestamp;
 
-use super::args::ScheduleCommand;
-use super::told_time;
 use crate::commands::connect;
+use crate::connection::Connection;
 use crate::input;
-use crate::output::format::{size, span};
+use crate::output::format::{size, span, told_time};
 use crate::output::{Output, note};
+use crate::parser::values::age;
 
 const NOT_THERE: &str = "the cluster makes no backups by itself: `conclave backup schedule set` has it do so";
 const KEEP_OUTSIDE: &str = "keep the credentials of the store, and what opens the backups, outside of this cluster as \
                             well: without it nobody can read them here";
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum ScheduleCommand {
+    /// Sets place and times. The first backup begins at once.
+    Set {
+        /// A directory that all nodes share, such as a mounted one, or `s3://bucket/prefix`.
+        #[arg(long, value_name = "DIR|s3://...")]
+        to: String,
+        /// Times of full backups as a cron expression, in UTC: `cron(30 2 * * ? *)` or `30 2 * * *` for 02:30 every day.
+        #[arg(long, value_name = "EXPRESSION", required_unless_present = "every")]
+        full: Option<String>,
+        /// Longest time between two backups, such as 5m or 12h. With --full, the backups between the full ones are
+        /// increments.
+        #[arg(long, value_name = "TIME", value_parser = age)]
+        every: Option<Duration>,
+        /// Time for which backups are kept. Of those that are older than a day, the last full one of each day is.
+        #[arg(long, value_name = "TIME", value_parser = age, default_value = "30d")]
+        keep: Duration,
+        /// The secret with the access key for the store: JSON with `access_key_id` and `secret_access_key`.
+        #[arg(long, value_name = "ID")]
+        credentials_secret: Option<String>,
+        /// URL of a store that is not AWS's own.
+        #[arg(long, value_name = "URL")]
+        endpoint_url: Option<String>,
+        /// The region of the store.
+        #[arg(long, value_name = "R")]
+        s3_region: Option<String>,
+        /// Authorities that the store's certificate is of, PEM [default: those that the nodes' systems trust].
+        #[arg(long, value_name = "FILE")]
+        s3_ca: Option<PathBuf>,
+        /// Put the bucket name into the path of URLs (the default) or into the host name.
+        #[arg(long, value_name = "STYLE", value_parser = ["path", "virtual"])]
+        s3_addressing_style: Option<String>,
+        #[command(flatten)]
+        connection: Connection,
+    },
+    /// Shows the schedule, the last backup, and what opens the kept ones.
+    Show {
+        #[command(flatten)]
+        connection: Connection,
+    },
+    /// Ends the schedule. The backups stay.
+    Remove {
+        #[command(flatten)]
+        connection: Connection,
+    },
+}
 
 pub(super) async fn run(command: ScheduleCommand, output: Output) -> anyhow::Result<()> {
     match command {

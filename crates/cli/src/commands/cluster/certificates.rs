@@ -1,25 +1,89 @@
 //! `conclave cluster certificates`, `conclave cluster authority` and `conclave cluster client-ca`.
 
 use std::io::{self, Write};
+use std::path::PathBuf;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::Context;
+use clap::{Args, Subcommand, ValueEnum};
 use client::{AuthorityStatus, Client, ClusterCertificates, EndingClient, NodeCertificate};
 use net::pki::{self, CertificateAuthority};
 use serde_json::{Value, json};
 use state::AuthorityRole;
 use zeroize::Zeroizing;
 
-use super::certificates_args::{AuthorityArgs, AuthorityCommand, ClientCaArgs, ClientCaCommand};
 use crate::commands::connect;
 use crate::commands::operator::Authorities;
-use crate::commands::secret::{date, day};
+use crate::connection::Connection;
 use crate::input::read_certificates;
 use crate::output::Output;
+use crate::output::format::{date, day};
 
 const DAY: Duration = Duration::from_hours(24);
 /// Time before its end from which a certificate that nothing renews is a failure.
 const LAST_DAYS: Duration = Duration::from_hours(14 * 24);
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum AuthorityCommand {
+    /// Gives a cluster that was made by an older release the authority of the operator's directory, so that its nodes
+    /// renew their certificates by themselves.
+    Import(AuthorityArgs),
+    /// Puts a new authority in the place of the present one. The nodes get new certificates at once, without a restart.
+    Rotate {
+        /// Stop trusting the previous CA (automatic for `node`). For `server`, this rewrites client-ca.pem, which you
+        /// must then distribute to clients.
+        #[arg(long)]
+        drop: bool,
+        #[command(flatten)]
+        args: AuthorityArgs,
+    },
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct AuthorityArgs {
+    /// The certificates that it signs.
+    pub(crate) authority: SignedBy,
+    /// The operator's directory [default: the one with the file of CONCLAVE_CA].
+    #[arg(long, value_name = "DIR")]
+    pub(crate) dir: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) connection: Connection,
+}
+
+/// The certificates that an authority signs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum SignedBy {
+    /// The certificates by which nodes know each other.
+    Node,
+    /// The certificates of the ports for clients.
+    Server,
+}
+
+impl SignedBy {
+    pub(crate) const fn role(self) -> AuthorityRole {
+        match self {
+            Self::Node => AuthorityRole::Node,
+            Self::Server => AuthorityRole::Server,
+        }
+    }
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum ClientCaCommand {
+    /// Has all nodes take clients of one more authority.
+    Add(ClientCaArgs),
+    /// Has no node take clients of an authority any more, whatever its own file says. Their connections end.
+    Remove(ClientCaArgs),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct ClientCaArgs {
+    /// The certificate of the authority, PEM.
+    #[arg(value_name = "FILE")]
+    pub(crate) certificate: PathBuf,
+    #[command(flatten)]
+    pub(crate) connection: Connection,
+}
 
 /// Shows the certificates of all nodes.
 ///

@@ -1,7 +1,7 @@
 //! `conclave cluster`.
 
+pub(crate) mod args;
 mod certificates;
-pub(crate) mod certificates_args;
 pub(crate) mod resume;
 mod upgrade;
 
@@ -13,11 +13,12 @@ use client::{BackupHealth, Client, ClusterHealth, NodeCheckpoint, NodeDigest, No
 use serde_json::{Value, json};
 use types::{NodeId, Timestamp};
 
-use super::backup::{size, told_time};
+use self::args::ClusterCommand;
+use super::backup::size;
 use super::{block_on, connect, operator, seal};
 use crate::connection::Connection;
+use crate::output::format::told_time;
 use crate::output::{Output, warn};
-use crate::parser::ClusterCommand;
 use crate::prompt;
 
 /// Time for a node that is to be added to answer clients. It may be starting just now.

@@ -3,17 +3,43 @@
 use std::io::{self, Write};
 use std::time::{Duration, Instant};
 
+use clap::Subcommand;
 use client::{Client, KnownLevels, NodeLevels, UpgradeStatus};
 use serde_json::{Value, json};
 
 use crate::commands::connect;
+use crate::connection::Connection;
 use crate::output::Output;
-use crate::parser::UpgradeCommand;
 
 /// Time for the nodes to write their files anew, once a level was taken back.
 const REWRITE_TIME: Duration = Duration::from_mins(10);
 /// Pause between two questions whether they have.
 const ASK_PAUSE: Duration = Duration::from_secs(1);
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum UpgradeCommand {
+    /// Shows the level of the cluster, the release of each node, and the node that is next.
+    Status {
+        #[command(flatten)]
+        connection: Connection,
+    },
+    /// Keeps the level, and with it the way back to the release before, until `finalize`.
+    Hold {
+        #[command(flatten)]
+        connection: Connection,
+    },
+    /// Raises the level now, and not a day after the last node was upgraded. The release before is refused from then
+    /// on.
+    Finalize {
+        #[command(flatten)]
+        connection: Connection,
+    },
+    /// Takes the level back, if nothing needs it, so that the release before can be installed again.
+    Revert {
+        #[command(flatten)]
+        connection: Connection,
+    },
+}
 
 /// Runs a command on the level of the cluster.
 pub(crate) async fn run(command: UpgradeCommand, output: Output) -> anyhow::Result<()> {

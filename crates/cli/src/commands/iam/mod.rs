@@ -34,11 +34,12 @@ use self::args::{
     InlinePolicyCommand, ManagedPolicyCommand, RoleCommand, UserCommand,
 };
 use self::json::Json;
-use super::secret::pair;
-use super::{block_on, connect, policy};
+use super::policy::warn_of;
+use super::{block_on, connect};
 use crate::connection::Connection;
 use crate::input::policy_of;
 use crate::output::{Output, stdio};
+use crate::parser::values::pair;
 
 /// Runs an operation of IAM.
 pub(crate) fn run(command: IamCommand, output: Output) -> anyhow::Result<()> {
@@ -675,7 +676,7 @@ fn context_entries(given: &[String]) -> anyhow::Result<Vec<ContextEntry>> {
 /// A policy that is about to be stored, with warnings of what is probably not meant.
 fn stored(given: &str, kind: Kind) -> anyhow::Result<String> {
     let text = policy_of(given)?;
-    policy::warn_of(&text, kind);
+    warn_of(&text, kind);
     Ok(text)
 }
 

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 
 use crate::commands::secret::args::{FreshnessArgs, Refused};
-use crate::commands::secret::policy_args::DocumentArgs;
+use crate::commands::secret::policy::DocumentArgs;
 use crate::connection::Connection;
 
 #[derive(Debug, Subcommand)]

@@ -20,12 +20,14 @@ use types::report::Usage;
 
 use self::args::{AliasCommand, CiphertextArgs, GrantCommand, KeyCommand, KeyPolicyCommand, OneKey};
 use super::secret::args::{FreshnessArgs, ValueArgs};
-use super::secret::policy_args::DocumentArgs;
-use super::secret::{date, pair, policy, print_value};
+use super::secret::policy::{self, DocumentArgs};
 use super::{block_on, connect, connect_for};
 use crate::connection::Connection;
 use crate::input::value;
+use crate::output::format::date;
+use crate::output::value::print_value;
 use crate::output::{Output, Table, stdio};
+use crate::parser::values::pair;
 
 /// Bytes of a ciphertext in base64, with line ends and one more, so that the server says that it is too long.
 const CIPHERTEXT_TEXT_BYTES: usize = 16 << 10;

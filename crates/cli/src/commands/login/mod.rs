@@ -1,5 +1,6 @@
 //! `conclave login`, `logout` and `whoami`: the clusters and the session that the commands of this user have.
 
+pub(crate) mod args;
 pub(crate) mod identity_mismatch;
 pub(crate) mod session;
 
@@ -11,8 +12,8 @@ use serde::Deserialize;
 use serde_json::json;
 use types::report::Usage;
 
+use self::args::LoginArgs;
 use self::session::Session;
-use super::iam::sessions::args::LoginArgs;
 use super::iam::sessions::code;
 use super::{block_on, connect, connect_in, warn_of_dates, warn_of_unheeded};
 use crate::connection::saved_clusters::{self, Remembered};

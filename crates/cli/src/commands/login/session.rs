@@ -17,8 +17,8 @@ use sha2::{Digest, Sha256};
 use types::report::Usage;
 use zeroize::{Zeroize, Zeroizing};
 
-use crate::commands::secret::date;
 use crate::connection::{Connection, Environment, saved_clusters};
+use crate::output::format::date;
 
 /// The file that a session is kept in. It has the form that the AWS CLI takes from a `credential_process`.
 #[derive(Deserialize, Serialize)]

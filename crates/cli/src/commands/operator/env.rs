@@ -3,8 +3,6 @@
 //! `operator/env` is written by `init`. It knows more nodes with each `issue-node`, and fewer with each `cluster
 //! remove-node` that is given with the directory at hand.
 
-use std::path::Path;
-
 use files::Access;
 use types::AccessKeyId;
 use types::shell::{path_text, quoted};
@@ -113,7 +111,7 @@ pub fn push_line(text: &mut String, name: &str, value: &str) {
 
 #[cfg(test)]
 mod tests {
-    use std::path::PathBuf;
+    use std::path::{Path, PathBuf};
     use std::process::Command;
 
     use types::NodeId;

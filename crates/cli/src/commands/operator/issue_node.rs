@@ -461,7 +461,7 @@ fn configuration(
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
-    use crate::commands::operator::{Credentials, InitOptions, InitProvider};
+    use crate::commands::operator::{Credentials, InitOptions, InitProvider, init};
 
     pub(in crate::commands::operator) fn options(id: u64, data_dir: &str) -> NodeOptions {
         let listen: SocketAddr = "127.0.0.1:1".parse().unwrap();

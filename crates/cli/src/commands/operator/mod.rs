@@ -3,6 +3,7 @@
 //! All of it happens on the operator's machine, without a network. The cluster trusts the directory that `init` makes.
 //! So the directory is kept offline, and only the files that `issue-node` puts into a node's directory go to a node.
 
+pub(crate) mod args;
 mod authorities;
 pub mod env;
 mod init;
@@ -12,16 +13,15 @@ mod issue_node;
 use std::path::{Path, PathBuf};
 
 use key_service::passphrase_cost;
-use key_service::pkcs11::Token;
 use serde::{Deserialize, Serialize};
 use types::edit_distance::slips;
 use types::report::Usage;
 use types::{AccountId, ClusterId, shell};
 
+use self::args::OperatorCommand;
 use super::seal::args::ProviderChoice;
 use super::seal::write_shares;
 use crate::output::Output;
-use crate::parser::OperatorCommand;
 use crate::prompt;
 
 pub(crate) use self::authorities::Authorities;

@@ -2,8 +2,8 @@
 
 use clap::{Subcommand, ValueEnum};
 
-use crate::commands::audit::args::ReplayArgs;
-use crate::commands::secret::policy_args::DocumentArgs;
+use super::replay::ReplayArgs;
+use crate::commands::secret::policy::DocumentArgs;
 use crate::connection::Connection;
 
 #[derive(Debug, Subcommand)]

@@ -19,10 +19,10 @@ use self::args::{IamPolicyCommand, KindOfPolicy};
 use super::block_on;
 use super::iam::identity;
 use super::iam::json::Json;
-use super::secret::pair;
 use crate::connection::Connection;
 use crate::input::read_policy;
 use crate::output::{Output, Table, note, warn};
+use crate::parser::values::pair;
 
 /// Runs a question.
 pub(crate) fn run(command: IamPolicyCommand, output: Output) -> anyhow::Result<()> {

@@ -1,18 +1,22 @@
 //! `conclave policy replay`: the recorded calls of a cluster, decided again by a new policy.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::time::Duration;
 
 use anyhow::Context as _;
+use clap::Args;
 use client::audit::Event;
 use policy::{Context, Kind, Layers, Named, Policy, Subject, SubjectKind, evaluate};
 use serde_json::{Value, json};
 
-use crate::commands::audit::args::{EventArgs, ReplayArgs};
+use crate::commands::audit::args::EventArgs;
 use crate::commands::audit::{covers, each, members};
 use crate::commands::connect;
 use crate::connection::Connection;
 use crate::input::read_policy;
 use crate::output::{Output, Table, note, stdio, warn};
+use crate::parser::values::age;
 
 /// Condition keys whose values a record tells.
 const KNOWN_KEYS: [&str; 9] = [
@@ -29,6 +33,20 @@ const KNOWN_KEYS: [&str; 9] = [
 
 /// Equal calls: the caller, the action and the object.
 type Call = (String, String, String);
+
+/// The calls that a policy is tried on.
+#[derive(Debug, Args)]
+pub(crate) struct ReplayArgs {
+    /// File of the policy, `-` for stdin.
+    #[arg(long = "policy", value_name = "FILE")]
+    pub(crate) document: PathBuf,
+    /// Only calls of this user, or of this session of a role.
+    #[arg(long, value_name = "NAME")]
+    pub(crate) user: Option<String>,
+    /// Greatest age of the calls: 12h or 30d.
+    #[arg(long, value_name = "AGE", value_parser = age, default_value = "30d")]
+    pub(crate) since: Duration,
+}
 
 /// The change that a policy makes to equal calls.
 struct Changed {

@@ -9,9 +9,9 @@ use serde_json::{Value, json};
 use types::report::Usage;
 
 use self::args::{NewRotator, RotatorCommand};
-use super::secret::date;
 use super::{block_on, connect};
 use crate::input;
+use crate::output::format::date;
 use crate::output::{Output, Table};
 
 /// Runs a command on rotators.

@@ -7,9 +7,9 @@ use client::audit::Event;
 use client::{Client, ListSecrets};
 use serde_json::json;
 
-use super::{date, date_of_second};
 use crate::commands::audit::args::EventArgs;
 use crate::commands::audit::{covers, each, members};
+use crate::output::format::{date, date_of_second};
 use crate::output::{Output, Table, stdio};
 
 /// Shown for a read whose record does not name the version.

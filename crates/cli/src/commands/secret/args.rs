@@ -8,11 +8,10 @@ use client::Consistency;
 use types::Timestamp;
 use types::report::Usage;
 
-use super::policy_args::PolicyCommand;
-use super::rotation_args::{ProgressArgs, RotationArgs};
-use crate::commands::audit::args;
-use crate::commands::restore;
+use super::policy::PolicyCommand;
+use super::rotation::{ProgressArgs, RotationArgs};
 use crate::connection::Connection;
+use crate::parser::values;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum SecretCommand {
@@ -242,7 +241,7 @@ pub(crate) enum SecretCommand {
         /// Name or ARN.
         secret_id: String,
         /// Greatest age of the reads: 12h or 30d.
-        #[arg(long, value_name = "AGE", value_parser = args::age, default_value = "90d")]
+        #[arg(long, value_name = "AGE", value_parser = values::age, default_value = "90d")]
         since: Duration,
         #[command(flatten)]
         connection: Connection,
@@ -269,7 +268,7 @@ pub(crate) enum SecretCommand {
         /// Name or ARN.
         secret_id: String,
         /// The time, such as 2026-12-24T02:00Z; the last backup before it is taken.
-        #[arg(long, value_name = "TIME", value_parser = restore::moment)]
+        #[arg(long, value_name = "TIME", value_parser = values::moment)]
         at: Timestamp,
         /// Leaves the secret as it is, and makes another one of this name with the value.
         #[arg(long = "as", value_name = "NEW")]

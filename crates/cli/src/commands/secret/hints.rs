@@ -5,10 +5,10 @@
 use client::{Client, ErrorCode, ListSecrets, SecretDescription};
 use types::edit_distance;
 
-use super::day;
 use crate::commands::connect;
 use crate::connection::Connection;
 use crate::error::with_hint;
+use crate::output::format::day;
 
 /// Names that are compared with the one that was typed.
 const COMPARED: i32 = 100;

@@ -11,8 +11,8 @@ use serde_json::json;
 use types::report::Usage;
 use types::shell::quoted;
 
-use super::date_of_second;
 use crate::error::Different;
+use crate::output::format::date_of_second;
 use crate::output::{Output, Table};
 
 const CURRENT: &str = "AWSCURRENT";

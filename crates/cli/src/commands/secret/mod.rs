@@ -4,37 +4,35 @@ mod access;
 pub(crate) mod args;
 mod hints;
 mod history;
+mod json;
 pub(crate) mod policy;
-pub(crate) mod policy_args;
 mod replication;
 mod rotation;
-mod rotation_args;
 mod watch;
 
 use std::collections::BTreeMap;
-use std::io::{self, IsTerminal, Write};
+use std::io::{self, Write};
 use std::pin::Pin;
-use std::time::SystemTime;
 
 use anyhow::Context;
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD as BASE64;
 use client::{
     ChangedSecret, Client, CreateSecret, DeleteSecret, GetRandomPassword, GetSecretValue, ListSecretVersionIds,
     ListSecrets, PutSecretValue, Secret, SecretDescription, SecretValue, UpdateSecret, UpdateSecretVersionStage,
-    VersionDescription,
 };
 use serde_json::value::RawValue;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 use types::Plaintext;
 use types::report::Usage;
 
 use self::args::{PasswordArgs, SecretCommand, ValueArgs};
+use self::json::{description_json, secret_json, version_json};
 use super::cluster::resume;
 use super::{block_on, connect, connect_for};
-use crate::error::with_hint;
 use crate::input::value;
+use crate::output::format::{date, date_of_second, day};
+use crate::output::value::print_value;
 use crate::output::{Output, Table, stdio};
+use crate::parser::values::pair;
 use crate::prompt;
 
 const NOTHING_TO_CHANGE: &str = "what is to change? Give --description, --kms-key-id or --from-file";
@@ -249,11 +247,6 @@ fn answer(command: SecretCommand, output: Output) -> Pin<Box<dyn Future<Output =
     })
 }
 
-/// A tag as it stands on the command line.
-pub(super) fn pair(tag: &str) -> anyhow::Result<(&str, &str)> {
-    tag.split_once('=').ok_or_else(|| Usage(format!("the tag {tag} is not KEY=VALUE")).into())
-}
-
 fn read_value(args: &ValueArgs) -> anyhow::Result<SecretValue> {
     let bytes: Plaintext = value::read(args)?;
     if args.binary {
@@ -312,46 +305,8 @@ fn member<'a>(secret: &'a Secret, field: &str) -> anyhow::Result<&'a RawValue> {
     })
 }
 
-/// The value byte for byte; on a terminal with a line end behind it.
-///
-/// # Errors
-/// Bytes that are no text, on a terminal.
-pub(super) fn print_value(value: &SecretValue) -> anyhow::Result<()> {
-    let mut out = stdio::raw_stdout();
-    if out.is_terminal() && value.is_binary() && !is_text(value.expose_bytes()) {
-        let text = format!("the value is binary, {} bytes, and a terminal shows no bytes", value.expose_bytes().len());
-        return Err(with_hint(anyhow::Error::msg(text), "write it to a file: `conclave ... > FILE`".to_owned()));
-    }
-    out.write_all(value.expose_bytes())?;
-    if out.is_terminal() {
-        writeln!(out)?;
-    }
-    out.flush()?;
-    Ok(())
-}
-
-fn is_text(bytes: &[u8]) -> bool {
-    str::from_utf8(bytes).is_ok_and(|text| !text.chars().any(|c| c.is_control() && !c.is_whitespace()))
-}
-
 fn print_secret_json(secret: &Secret) -> anyhow::Result<()> {
     Output::Json.print(&secret_json(secret), |_| Ok(()))
-}
-
-/// A secret with its value, as GetSecretValue answers it.
-pub(super) fn secret_json(secret: &Secret) -> Value {
-    let (member, text) = match secret.value.expose_str() {
-        Some(text) => ("SecretString", text.to_owned()),
-        None => ("SecretBinary", BASE64.encode(secret.value.expose_bytes())),
-    };
-    json!({
-        "ARN": secret.arn,
-        "Name": secret.name,
-        "VersionId": secret.version_id,
-        member: text,
-        "VersionStages": secret.version_stages,
-        "CreatedDate": date(secret.created_date),
-    })
 }
 
 async fn put(client: &Client, request: PutSecretValue, output: Output) -> anyhow::Result<()> {
@@ -547,21 +502,6 @@ async fn versions(client: &Client, secret_id: &str, deprecated: bool, output: Ou
     })
 }
 
-fn version_json(version: &VersionDescription) -> Value {
-    let mut json = json!({
-        "VersionId": version.version_id,
-        "CreatedDate": date(version.created_date),
-        "KmsKeyIds": version.kms_key_ids,
-    });
-    if !version.version_stages.is_empty() {
-        json["VersionStages"] = json!(version.version_stages);
-    }
-    if let Some(accessed) = version.last_accessed_date {
-        json["LastAccessedDate"] = json!(date(accessed));
-    }
-    json
-}
-
 async fn random_password(client: &Client, args: PasswordArgs, output: Output) -> anyhow::Result<()> {
     let mut request = GetRandomPassword::default();
     if let Some(length) = args.password_length {
@@ -629,58 +569,4 @@ fn describe(out: &mut dyn Write, secret: &SecretDescription) -> io::Result<()> {
         writeln!(out, "version      {version} {}", stages.join(","))?;
     }
     Ok(())
-}
-
-/// A description with the members that are there.
-pub(super) fn description_json(secret: &SecretDescription) -> Value {
-    let mut json = Map::new();
-    let mut member = |name: &str, value: Option<Value>| {
-        if let Some(value) = value {
-            json.insert(name.to_owned(), value);
-        }
-    };
-    member("ARN", Some(json!(secret.arn)));
-    member("Name", Some(json!(secret.name)));
-    member("Description", secret.description.as_ref().map(|text| json!(text)));
-    member("KmsKeyId", secret.kms_key_id.as_ref().map(|text| json!(text)));
-    let tags = secret
-        .tags
-        .as_ref()
-        .map(|tags| tags.iter().map(|(key, value)| json!({ "Key": key, "Value": value })).collect::<Value>());
-    member("Tags", tags);
-    member("CreatedDate", Some(json!(date(secret.created_date))));
-    member("LastChangedDate", Some(json!(date(secret.last_changed_date))));
-    member("LastAccessedDate", secret.last_accessed_date.map(|at| json!(date(at))));
-    member("DeletedDate", secret.deleted_date.map(|at| json!(date(at))));
-    member("PrimaryRegion", secret.primary_region.as_ref().map(|region| json!(region)));
-    let regions = &secret.replication_status;
-    member("ReplicationStatus", (!regions.is_empty()).then(|| replication::statuses_json(regions)));
-    let rotation = secret.rotation.as_ref();
-    member("RotationEnabled", rotation.map(|rotation| json!(rotation.enabled)));
-    member("RotationLambdaARN", rotation.and_then(|rotation| rotation.lambda_arn.as_ref()).map(|arn| json!(arn)));
-    member("RotationRules", rotation.and_then(rotation::rules_json));
-    member("LastRotatedDate", rotation.and_then(|rotation| rotation.last_rotated_date).map(|at| json!(date(at))));
-    member("NextRotationDate", rotation.and_then(|rotation| rotation.next_rotation_date).map(|at| json!(date(at))));
-    let versions = &secret.version_ids_to_stages;
-    member("VersionIdsToStages", (!versions.is_empty()).then(|| json!(versions)));
-    Value::Object(json)
-}
-
-/// The date alone, for people.
-pub(super) fn day(at: SystemTime) -> String {
-    date(at).chars().take_while(|letter| *letter != 'T').collect()
-}
-
-/// The date to the second, for tables.
-pub(super) fn date_of_second(at: SystemTime) -> String {
-    let date = date(at);
-    date.split_once('.').map_or_else(|| date.clone(), |(second, _)| format!("{second}Z"))
-}
-
-/// RFC 3339 in UTC; a moment outside the calendar as its distance from 1970.
-pub(super) fn date(at: SystemTime) -> String {
-    match jiff::Timestamp::try_from(at) {
-        Ok(timestamp) => timestamp.to_string(),
-        Err(_) => format!("{at:?}"),
-    }
 }

@@ -1,13 +1,73 @@
 //! `conclave secret policy`.
 
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
 use client::{ChangedSecret, Client, PutResourcePolicy};
 use policy::Kind;
 use serde_json::{Value, json};
 
-use super::policy_args::{DocumentArgs, PolicyCommand};
-use crate::commands::{connect, policy};
+use crate::commands::connect;
+use crate::commands::policy::warn_of;
+use crate::connection::Connection;
 use crate::input::read_policy;
 use crate::output::{Output, stdio};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum PolicyCommand {
+    /// Gives a secret a policy, in the place of the one that it has.
+    Put {
+        /// Name or ARN.
+        secret_id: String,
+        /// Refuses a policy that opens the secret to everybody.
+        #[arg(long)]
+        block_public_policy: bool,
+        #[command(flatten)]
+        document: DocumentArgs,
+        #[command(flatten)]
+        connection: Connection,
+    },
+    /// Prints the policy of a secret; nothing if it has none.
+    Get {
+        /// Name or ARN.
+        secret_id: String,
+        #[command(flatten)]
+        connection: Connection,
+    },
+    /// Takes the policy of a secret away.
+    Delete {
+        /// Name or ARN.
+        secret_id: String,
+        #[command(flatten)]
+        connection: Connection,
+    },
+    /// Says what a policy does and should not, and changes nothing. Ends with status 1 if it found something.
+    Validate {
+        /// The secret that the policy is meant for, by name or ARN.
+        #[arg(long, value_name = "ID")]
+        secret_id: Option<String>,
+        #[command(flatten)]
+        document: DocumentArgs,
+        #[command(flatten)]
+        connection: Connection,
+    },
+    /// Lists the names of a secret's policies.
+    List {
+        /// Name or ARN.
+        secret_id: String,
+        #[command(flatten)]
+        connection: Connection,
+    },
+}
+
+/// The source of a policy.
+#[derive(Debug, Args)]
+pub(crate) struct DocumentArgs {
+    /// Reads the policy, in JSON, from a file, `-` for stdin [default: stdin]. An answer of `aws` with a policy in it
+    /// will do.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) from_file: Option<PathBuf>,
+}
 
 /// Runs a command on policies of secrets.
 pub(crate) async fn run(command: PolicyCommand, output: Output) -> anyhow::Result<()> {
@@ -68,6 +128,6 @@ fn print_changed(changed: &ChangedSecret, output: Output) -> anyhow::Result<()> 
 /// meant.
 pub(crate) fn read(document: &DocumentArgs) -> anyhow::Result<String> {
     let text = read_policy(document.from_file.as_deref())?;
-    policy::warn_of(&text, Kind::Resource);
+    warn_of(&text, Kind::Resource);
     Ok(text)
 }

@@ -3,8 +3,8 @@
 use client::{Client, ReplicateSecretToRegions, ReplicatedSecret, ReplicationStatus};
 use serde_json::{Value, json};
 
-use super::date;
 use crate::output::Output;
+use crate::output::format::date;
 
 /// Adds regions.
 pub(crate) async fn replicate(

@@ -7,7 +7,7 @@ use serde_json::{Map, Value, json};
 use tokio::signal::ctrl_c;
 use types::report::Usage;
 
-use super::{description_json, secret_json};
+use super::json::{description_json, secret_json};
 use crate::output::{Output, note, stdio};
 
 const NOTHING: &str = "what is to be watched? Give names, or --prefix; --prefix \"\" means all secrets";

@@ -28,7 +28,7 @@ use client::identity::{
 };
 use serde_json::{Map, Value, json};
 
-use crate::commands::secret::date;
+use crate::output::format::date;
 
 /// A value that can stand in an answer.
 pub(in crate::commands) trait Json {

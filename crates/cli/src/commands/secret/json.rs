@@ -1,0 +1,75 @@
+//! The JSON output of `conclave secret`.
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use client::{Secret, SecretDescription, VersionDescription};
+use serde_json::{Map, Value, json};
+
+use super::{replication, rotation};
+use crate::output::format::date;
+
+/// A secret with its value, as GetSecretValue answers it.
+pub(super) fn secret_json(secret: &Secret) -> Value {
+    let (member, text) = match secret.value.expose_str() {
+        Some(text) => ("SecretString", text.to_owned()),
+        None => ("SecretBinary", BASE64.encode(secret.value.expose_bytes())),
+    };
+    json!({
+        "ARN": secret.arn,
+        "Name": secret.name,
+        "VersionId": secret.version_id,
+        member: text,
+        "VersionStages": secret.version_stages,
+        "CreatedDate": date(secret.created_date),
+    })
+}
+
+/// A description with the members that are there.
+pub(super) fn description_json(secret: &SecretDescription) -> Value {
+    let mut json = Map::new();
+    let mut member = |name: &str, value: Option<Value>| {
+        if let Some(value) = value {
+            json.insert(name.to_owned(), value);
+        }
+    };
+    member("ARN", Some(json!(secret.arn)));
+    member("Name", Some(json!(secret.name)));
+    member("Description", secret.description.as_ref().map(|text| json!(text)));
+    member("KmsKeyId", secret.kms_key_id.as_ref().map(|text| json!(text)));
+    let tags = secret
+        .tags
+        .as_ref()
+        .map(|tags| tags.iter().map(|(key, value)| json!({ "Key": key, "Value": value })).collect::<Value>());
+    member("Tags", tags);
+    member("CreatedDate", Some(json!(date(secret.created_date))));
+    member("LastChangedDate", Some(json!(date(secret.last_changed_date))));
+    member("LastAccessedDate", secret.last_accessed_date.map(|at| json!(date(at))));
+    member("DeletedDate", secret.deleted_date.map(|at| json!(date(at))));
+    member("PrimaryRegion", secret.primary_region.as_ref().map(|region| json!(region)));
+    let regions = &secret.replication_status;
+    member("ReplicationStatus", (!regions.is_empty()).then(|| replication::statuses_json(regions)));
+    let rotation = secret.rotation.as_ref();
+    member("RotationEnabled", rotation.map(|rotation| json!(rotation.enabled)));
+    member("RotationLambdaARN", rotation.and_then(|rotation| rotation.lambda_arn.as_ref()).map(|arn| json!(arn)));
+    member("RotationRules", rotation.and_then(rotation::rules_json));
+    member("LastRotatedDate", rotation.and_then(|rotation| rotation.last_rotated_date).map(|at| json!(date(at))));
+    member("NextRotationDate", rotation.and_then(|rotation| rotation.next_rotation_date).map(|at| json!(date(at))));
+    let versions = &secret.version_ids_to_stages;
+    member("VersionIdsToStages", (!versions.is_empty()).then(|| json!(versions)));
+    Value::Object(json)
+}
+
+pub(super) fn version_json(version: &VersionDescription) -> Value {
+    let mut json = json!({
+        "VersionId": version.version_id,
+        "CreatedDate": date(version.created_date),
+        "KmsKeyIds": version.kms_key_ids,
+    });
+    if !version.version_stages.is_empty() {
+        json["VersionStages"] = json!(version.version_stages);
+    }
+    if let Some(accessed) = version.last_accessed_date {
+        json["LastAccessedDate"] = json!(date(accessed));
+    }
+    json
+}

@@ -1,0 +1,30 @@
+//! Writes secret values and other plaintext to stdout.
+
+use std::io::{IsTerminal, Write};
+
+use client::SecretValue;
+
+use super::stdio;
+use crate::error::with_hint;
+
+/// The value byte for byte; on a terminal with a line end behind it.
+///
+/// # Errors
+/// Bytes that are no text, on a terminal.
+pub(crate) fn print_value(value: &SecretValue) -> anyhow::Result<()> {
+    let mut out = stdio::raw_stdout();
+    if out.is_terminal() && value.is_binary() && !is_text(value.expose_bytes()) {
+        let text = format!("the value is binary, {} bytes, and a terminal shows no bytes", value.expose_bytes().len());
+        return Err(with_hint(anyhow::Error::msg(text), "write it to a file: `conclave ... > FILE`".to_owned()));
+    }
+    out.write_all(value.expose_bytes())?;
+    if out.is_terminal() {
+        writeln!(out)?;
+    }
+    out.flush()?;
+    Ok(())
+}
+
+fn is_text(bytes: &[u8]) -> bool {
+    str::from_utf8(bytes).is_ok_and(|text| !text.chars().any(|c| c.is_control() && !c.is_whitespace()))
+}

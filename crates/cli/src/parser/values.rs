@@ -1,0 +1,32 @@
+//! Parsers for argument values that several commands accept: ages, timestamps and tags.
+
+use std::time::Duration;
+
+use types::Timestamp;
+use types::report::Usage;
+
+/// Reads a length of time with its unit.
+pub(crate) fn age(text: &str) -> Result<Duration, String> {
+    let wrong = || "a whole number with its unit, such as 30m, 12h or 7d".to_owned();
+    let unit = text.chars().last().ok_or_else(wrong)?;
+    let seconds = match unit {
+        's' => 1,
+        'm' => 60,
+        'h' => 3_600,
+        'd' => 86_400,
+        _ => return Err(wrong()),
+    };
+    let count: u32 = text[..text.len() - 1].parse().map_err(|_| wrong())?;
+    Ok(Duration::from_secs(u64::from(count) * seconds))
+}
+
+/// Reads a time with its offset from UTC.
+pub(crate) fn moment(text: &str) -> Result<Timestamp, String> {
+    let moment: jiff::Timestamp = text.parse().map_err(|_| "a time such as 2026-12-24T02:00Z".to_owned())?;
+    u64::try_from(moment.as_millisecond()).map(Timestamp::from_millis).map_err(|_| "a time after 1970".to_owned())
+}
+
+/// A tag as it stands on the command line.
+pub(crate) fn pair(tag: &str) -> anyhow::Result<(&str, &str)> {
+    tag.split_once('=').ok_or_else(|| Usage(format!("the tag {tag} is not KEY=VALUE")).into())
+}
