@@ -14,6 +14,7 @@ use types::shell::{path_text, quoted};
 
 use super::layout::{Layout, NodeEntry};
 use super::options::{DevOptions, Ports, Remembered};
+use super::ports::PortReservations;
 use super::{certificates, env, node};
 
 /// The node that starts the cluster.
@@ -32,6 +33,7 @@ pub(crate) struct DevCluster {
     layout: Layout,
     remembered: Remembered,
     credentials: Credentials,
+    reserved: PortReservations,
     children: Vec<(NodeId, Child)>,
 }
 
@@ -43,6 +45,7 @@ impl DevCluster {
             discard(&layout).await.context("cannot remove a cluster that was never ready")?;
             remembered = None;
         }
+        let mut reserved = PortReservations::default();
         let (remembered, credentials) = match remembered {
             Some(remembered) => {
                 let credentials = env::remembered(&layout)?;
@@ -51,9 +54,10 @@ impl DevCluster {
                 certificates::renew(&layout, account, remembered.nodes().map(|(id, _)| id), SystemTime::now())?;
                 (remembered, credentials)
             }
-            None => make(&layout, options).context("cannot make the cluster")?,
+            None => make(&layout, options, &mut reserved).context("cannot make the cluster")?,
         };
-        Ok(Self { layout, remembered, credentials, children: Vec::new() })
+        remembered.ports.iter().flat_map(|ports| [ports.client, ports.peer]).for_each(|port| reserved.hold(port));
+        Ok(Self { layout, remembered, credentials, reserved, children: Vec::new() })
     }
 
     pub(crate) fn layout(&self) -> &Layout {
@@ -80,6 +84,9 @@ impl DevCluster {
     async fn start_processes(&mut self) -> anyhow::Result<()> {
         let lock = self.layout.lock_nodes()?;
         let mut nodes = self.layout.read_nodes()?;
+        self.reserved.hold_nodes(&nodes);
+        // Reserve every port before the first node starts, so that each node inherits all reservations.
+        let mut pending = Vec::new();
         for (id, ports) in self.remembered.nodes() {
             let known = nodes.iter().position(|entry| entry.id == id.0);
             if known.is_some_and(|at| node::is_alive(&self.layout, &nodes[at])) {
@@ -90,11 +97,10 @@ impl DevCluster {
                 node::until_its_threads_are_gone(nodes[at].pid).await?;
             }
             let mut entry = entry(&self.layout, id, ports);
-            let own = self.remembered.ports.iter().flat_map(|ports| [ports.client_addr(), ports.peer_addr()]);
-            let taken: Vec<u16> =
-                own.chain(nodes.iter().filter_map(|node| node.console_addr)).map(|it| it.port()).collect();
-            entry.console_addr =
-                Some(super::options::console_addr(known.and_then(|at| nodes[at].console_addr), &taken)?);
+            entry.console_addr = Some(self.reserved.console_addr(known.and_then(|at| nodes[at].console_addr))?);
+            pending.push((id, known, entry));
+        }
+        for (id, known, mut entry) in pending {
             let child = node::spawn(&self.layout, &entry)?;
             entry.pid = child.id();
             match known {
@@ -259,7 +265,11 @@ async fn discard(layout: &Layout) -> anyhow::Result<()> {
 
 /// The steps of an operator, for all nodes at once. It all happens in a directory of its own, which then takes its
 /// place; a run that was cut off in the middle is begun anew.
-fn make(layout: &Layout, options: DevOptions) -> anyhow::Result<(Remembered, Credentials)> {
+fn make(
+    layout: &Layout,
+    options: DevOptions,
+    reserved: &mut PortReservations,
+) -> anyhow::Result<(Remembered, Credentials)> {
     let (operator, nodes) = (layout.operator(), layout.nodes());
     let unfinished = layout.unfinished();
     if unfinished.exists() {
@@ -267,7 +277,7 @@ fn make(layout: &Layout, options: DevOptions) -> anyhow::Result<(Remembered, Cre
     }
     files::private_dir(&unfinished)?;
 
-    let (new, remembered) = options.into_new()?;
+    let (new, remembered) = options.into_new(reserved)?;
     let made_operator = OperatorDir(unfinished.join("operator"));
     let init = InitOptions {
         account: new.account,

@@ -10,6 +10,7 @@ mod env;
 mod layout;
 mod node;
 mod options;
+mod ports;
 
 use std::ffi::OsString;
 use std::io::Write;

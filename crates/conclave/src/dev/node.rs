@@ -14,6 +14,7 @@ use types::NodeId;
 use types::report::Usage;
 
 use super::layout::{Layout, NodeEntry};
+use super::ports::PortReservations;
 
 /// Time for a node's process to listen; opening a large state takes most of it.
 const LISTEN_TIMEOUT: Duration = Duration::from_secs(120);
@@ -73,6 +74,9 @@ pub(crate) fn signal(layout: &Layout, entry: &NodeEntry, signal: Signal) {
 pub(crate) async fn start_if_dead(layout: &Layout, id: NodeId) -> anyhow::Result<(NodeEntry, bool)> {
     let lock = layout.lock_nodes()?;
     let mut nodes = layout.read_nodes()?;
+    // The new process inherits the reservations, in case it outlives `dev`.
+    let mut reserved = PortReservations::default();
+    reserved.hold_nodes(&nodes);
     let Some(entry) = nodes.iter_mut().find(|entry| entry.id == id.0) else {
         return Err(Usage(format!("the cluster has no node {id}")).into());
     };

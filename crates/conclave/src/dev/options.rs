@@ -1,7 +1,6 @@
 //! The options of a dev cluster and its ports: remembered, so that a later run resumes it.
 
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
-use std::ops::Range;
+use std::net::{Ipv4Addr, SocketAddr};
 
 use cli::DevArgs;
 use cli::operator::{self, Credentials};
@@ -12,15 +11,11 @@ use types::{AccessKeyId, AccountId, NodeId, Region};
 use zeroize::Zeroizing;
 
 use super::layout::Layout;
+use super::ports::PortReservations;
 
 const DEFAULT_NODES: u64 = 3;
 const DEFAULT_ACCOUNT: &str = "123456789012";
 const DEFAULT_REGIONS: [&str; 6] = ["us-east-1", "us-east-2", "us-west-1", "us-west-2", "eu-west-1", "eu-central-1"];
-
-/// Below it are the ports of well-known services.
-const FIRST_PORT: u16 = 10_000;
-/// Ports that are tried before one is taken to be nowhere.
-const PORT_ATTEMPTS: usize = 1_000;
 
 /// The options of the command line.
 pub(crate) struct DevOptions {
@@ -51,7 +46,7 @@ impl DevOptions {
     }
 
     /// The options of a new cluster.
-    pub(crate) fn into_new(self) -> anyhow::Result<(NewCluster, Remembered)> {
+    pub(crate) fn into_new(self, reserved: &mut PortReservations) -> anyhow::Result<(NewCluster, Remembered)> {
         let account = match self.account {
             Some(account) => account,
             None => operator::account(DEFAULT_ACCOUNT)?,
@@ -60,7 +55,7 @@ impl DevOptions {
             Some(regions) => regions,
             None => operator::regions(&DEFAULT_REGIONS.map(str::to_owned))?,
         };
-        let ports = ports(self.nodes.unwrap_or(DEFAULT_NODES), self.base_port)?;
+        let ports = ports(self.nodes.unwrap_or(DEFAULT_NODES), self.base_port, reserved)?;
         let remembered = Remembered {
             account_id: account.to_string(),
             regions: regions.iter().map(|region| region.as_str().to_owned()).collect(),
@@ -164,7 +159,7 @@ impl Remembered {
     }
 }
 
-fn ports(nodes: u64, base: Option<u16>) -> anyhow::Result<Vec<Ports>> {
+fn ports(nodes: u64, base: Option<u16>, reserved: &mut PortReservations) -> anyhow::Result<Vec<Ports>> {
     match base {
         Some(base) => (0..nodes)
             .map(|node| {
@@ -173,61 +168,22 @@ fn ports(nodes: u64, base: Option<u16>) -> anyhow::Result<Vec<Ports>> {
                 ports.ok_or_else(|| Usage("--base-port: too high for so many nodes".to_owned()).into())
             })
             .collect(),
-        None => free_ports(nodes),
+        None => free_ports(nodes, reserved),
     }
 }
 
-/// Draws ports that are free now. All are held until the last one is drawn, so that none comes twice.
-///
-/// They are outside the range from which the system takes the ports of outgoing connections: while a node is down, one
-/// of those could get its port, and the node could not start again.
-fn free_ports(nodes: u64) -> anyhow::Result<Vec<Ports>> {
-    let mut held = Vec::new();
-    let mut draw = || -> anyhow::Result<u16> {
-        let (port, listener) = first_free(drawn_ports())?;
-        held.push(listener);
-        Ok(port)
-    };
-    (0..nodes).map(|_| Ok(Ports { client: draw()?, peer: draw()? })).collect()
-}
-
-/// The address of a node's console: the one that it had, or else a free one that is not among the `taken` ports.
-pub(crate) fn console_addr(had: Option<SocketAddr>, taken: &[u16]) -> anyhow::Result<SocketAddr> {
-    let ports = had.map(|had| had.port()).into_iter().chain(drawn_ports().filter(|port| !taken.contains(port)));
-    Ok((Ipv4Addr::LOCALHOST, first_free(ports)?.0).into())
-}
-
-fn drawn_ports() -> impl Iterator<Item = u16> {
-    let range = listening_ports();
-    (0..PORT_ATTEMPTS).map(move |_| range.start + u16::from_le_bytes(key_service::random()) % (range.end - range.start))
-}
-
-fn first_free(mut ports: impl Iterator<Item = u16>) -> anyhow::Result<(u16, TcpListener)> {
-    let free = ports.find_map(|port| Some((port, TcpListener::bind((Ipv4Addr::LOCALHOST, port)).ok()?)));
-    free.ok_or_else(|| anyhow::anyhow!("no free port found in {:?}; choose with --base-port", listening_ports()))
-}
-
-/// The larger part of the unprivileged ports beside those of outgoing connections.
-fn listening_ports() -> Range<u16> {
-    let outgoing = std::fs::read_to_string("/proc/sys/net/ipv4/ip_local_port_range").unwrap_or_default();
-    let mut bounds = outgoing.split_whitespace().filter_map(|bound| bound.parse::<u16>().ok());
-    let (first, last) = (bounds.next().unwrap_or(32_768), bounds.next().unwrap_or(60_999));
-    let (below, above) = (FIRST_PORT..first.max(FIRST_PORT), last.saturating_add(1).max(FIRST_PORT)..u16::MAX);
-    match below.len().max(above.len()) {
-        // The system takes them from everywhere.
-        0 => FIRST_PORT..u16::MAX,
-        _ if below.len() >= above.len() => below,
-        _ => above,
-    }
+fn free_ports(nodes: u64, reserved: &mut PortReservations) -> anyhow::Result<Vec<Ports>> {
+    (0..nodes).map(|_| Ok(Ports { client: reserved.allocate()?, peer: reserved.allocate()? })).collect()
 }
 
 #[cfg(test)]
 mod tests {
+    use super::super::ports::listening_ports;
     use super::*;
 
     #[test]
     fn free_ports_are_different() {
-        let ports = free_ports(9).unwrap();
+        let ports = free_ports(9, &mut PortReservations::default()).unwrap();
         let mut all: Vec<u16> = ports.iter().flat_map(|p| [p.client, p.peer]).collect();
         all.sort_unstable();
         all.dedup();
@@ -237,9 +193,9 @@ mod tests {
 
     #[test]
     fn a_base_port_gives_two_ports_a_node() {
-        let ports = ports(3, Some(7400)).unwrap();
+        let ports = ports(3, Some(7400), &mut PortReservations::default()).unwrap();
         assert_eq!(ports[2], Ports { client: 7404, peer: 7405 });
-        assert!(super::ports(3, Some(65_533)).is_err());
+        assert!(super::ports(3, Some(65_533), &mut PortReservations::default()).is_err());
     }
 
     #[test]
@@ -256,7 +212,7 @@ mod tests {
             credentials,
         };
         let known = credentials("test1", "secret");
-        let (_, remembered) = options(None).into_new().unwrap();
+        let (_, remembered) = options(None).into_new(&mut PortReservations::default()).unwrap();
         let fits = |given| options(given).must_fit(&remembered, &known).map_err(|error| error.to_string());
         fits(None).unwrap();
         fits(Some(credentials("test1", "secret"))).unwrap();

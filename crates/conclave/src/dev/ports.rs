@@ -1,0 +1,153 @@
+//! Allocation and reservation of a dev cluster's ports.
+//!
+//! The TCP ports of a node are free while the node is down, so another dev cluster could pick them and prevent the
+//! restart. A cluster therefore binds a UDP socket to each of its port numbers, and allocation skips the numbers that
+//! are bound in this way. The sockets are never read.
+//!
+//! Nodes inherit the sockets, so a reservation lasts until `dev` and all of its nodes have exited. With `SO_REUSEADDR`,
+//! `restart-node` or a later `dev` can share a reservation that surviving nodes hold. Allocation binds without that
+//! option, so it fails while any holder exists.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::ops::Range;
+
+use socket2::{Domain, Socket, Type};
+
+use super::layout::NodeEntry;
+
+/// Below it are the ports of well-known services.
+const FIRST_PORT: u16 = 10_000;
+/// Ports that are tried before one is taken to be nowhere.
+const PORT_ATTEMPTS: usize = 1_000;
+
+/// The ports that this process reserves for its cluster. Child processes inherit them.
+#[derive(Debug, Default)]
+pub(crate) struct PortReservations(BTreeMap<u16, Socket>);
+
+impl PortReservations {
+    /// Reserves a random port that is free and that no dev cluster has reserved.
+    ///
+    /// The port is outside the ephemeral range, because an outgoing connection could take it while its node is down.
+    pub(crate) fn allocate(&mut self) -> anyhow::Result<u16> {
+        let port = drawn_ports().find(|port| self.try_allocate(*port));
+        port.ok_or_else(|| anyhow::anyhow!("no free port found in {:?}; choose with --base-port", listening_ports()))
+    }
+
+    /// Returns a console address for a node: its previous one if that is still free, or a newly allocated one.
+    pub(crate) fn console_addr(&mut self, previous: Option<SocketAddr>) -> anyhow::Result<SocketAddr> {
+        let port = match previous.map(|address| address.port()).filter(|port| is_free(*port)) {
+            Some(port) => port,
+            None => self.allocate()?,
+        };
+        self.hold(port);
+        Ok((Ipv4Addr::LOCALHOST, port).into())
+    }
+
+    /// Reserves a port that already belongs to the cluster, whether or not another of its processes holds it.
+    pub(crate) fn hold(&mut self, port: u16) {
+        // If an unrelated program has the UDP port, its socket keeps other clusters away just as well.
+        if !self.0.contains_key(&port)
+            && let Ok(socket) = bind(port, Sharing::Shared)
+        {
+            self.0.insert(port, socket);
+        }
+    }
+
+    /// Reserves all ports of `nodes`.
+    pub(crate) fn hold_nodes(&mut self, nodes: &[NodeEntry]) {
+        for node in nodes {
+            let addresses = [node.client_addr.parse().ok(), node.peer_addr.parse().ok(), node.console_addr];
+            addresses.into_iter().flatten().for_each(|address| self.hold(address.port()));
+        }
+    }
+
+    fn try_allocate(&mut self, port: u16) -> bool {
+        // Reserve first, so that the TCP probe never occupies the port of another cluster's restarting node.
+        let Some(socket) = bind(port, Sharing::Exclusive).ok().filter(|_| is_free(port)) else { return false };
+        self.0.insert(port, socket);
+        true
+    }
+}
+
+/// Whether a new reservation may coexist with earlier ones.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Sharing {
+    Exclusive,
+    Shared,
+}
+
+fn bind(port: u16, sharing: Sharing) -> io::Result<Socket> {
+    let socket = Socket::new(Domain::IPV4, Type::DGRAM, None)?;
+    socket.set_reuse_address(sharing == Sharing::Shared)?;
+    socket.bind(&SocketAddr::from((Ipv4Addr::LOCALHOST, port)).into())?;
+    // A later bind succeeds only if both sockets have the option.
+    socket.set_reuse_address(true)?;
+    socket.set_cloexec(false)?;
+    Ok(socket)
+}
+
+fn is_free(port: u16) -> bool {
+    TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok()
+}
+
+fn drawn_ports() -> impl Iterator<Item = u16> {
+    let range = listening_ports();
+    (0..PORT_ATTEMPTS).map(move |_| range.start + u16::from_le_bytes(key_service::random()) % (range.end - range.start))
+}
+
+/// The larger part of the unprivileged ports beside those of outgoing connections.
+pub(super) fn listening_ports() -> Range<u16> {
+    let outgoing = std::fs::read_to_string("/proc/sys/net/ipv4/ip_local_port_range").unwrap_or_default();
+    let mut bounds = outgoing.split_whitespace().filter_map(|bound| bound.parse::<u16>().ok());
+    let (first, last) = (bounds.next().unwrap_or(32_768), bounds.next().unwrap_or(60_999));
+    let (below, above) = (FIRST_PORT..first.max(FIRST_PORT), last.saturating_add(1).max(FIRST_PORT)..u16::MAX);
+    match below.len().max(above.len()) {
+        // The system takes them from everywhere.
+        0 => FIRST_PORT..u16::MAX,
+        _ if below.len() >= above.len() => below,
+        _ => above,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::process::{Command, Stdio};
+
+    use super::*;
+
+    fn is_available(port: u16) -> bool {
+        PortReservations::default().try_allocate(port)
+    }
+
+    #[test]
+    fn port_of_stopped_node_stays_reserved() {
+        let mut cluster = PortReservations::default();
+        let port = cluster.allocate().unwrap();
+        assert!(is_free(port), "the node must be able to listen");
+        assert!(!is_available(port));
+    }
+
+    #[test]
+    fn reservation_can_be_shared() {
+        let (mut dev, mut restart) = (PortReservations::default(), PortReservations::default());
+        let port = dev.allocate().unwrap();
+        restart.hold(port);
+        assert!(restart.0.contains_key(&port));
+        drop(dev);
+        assert!(!is_available(port));
+    }
+
+    #[test]
+    fn surviving_node_keeps_reservation() {
+        let mut dev = PortReservations::default();
+        let port = dev.allocate().unwrap();
+        // `cat` exits when `wait` closes its stdin.
+        let mut node = Command::new("cat").stdin(Stdio::piped()).spawn().unwrap();
+        drop(dev);
+        let was_available = is_available(port);
+        node.wait().unwrap();
+        assert!(!was_available);
+    }
+}
