@@ -1,14 +1,14 @@
 //! `conclave restore`: a cluster of one node from a backup, and what opens it.
 //!
 //! ```text
-//! sources       the backup that was asked for, and newer ones
-//! opened        their states. What has ended since the first one stays ended (`state/src/ended.rs`)
-//! audit         the audit trail from the files beside the backups, and its gaps
-//! revoked       `--revoke-credentials` (`state/src/credential.rs`)
-//! summary       what comes back and what does not
-//! clients       the authorities whose clients the node takes
-//! old_members   nothing is restored beside a cluster that serves
-//! first_node    the next life of the cluster (`state/src/founding.rs`), in two directories
+//! selection       the backup that was asked for, and newer ones
+//! decrypt         their states. What has ended since the first one stays ended (`state/src/restore/revocations.rs`)
+//! audit_trail     the audit trail from the files beside the backups, and its gaps
+//! revocation      `--revoke-credentials` (`state/src/iam/credential.rs`)
+//! summary         what comes back and what does not
+//! client_cas      the authorities whose clients the node takes
+//! former_members  nothing is restored beside a cluster that serves
+//! first_node      the next life of the cluster (`state/src/restore/epoch.rs`), in two directories
 //! ```
 
 mod audit_trail;
