@@ -1,6 +1,6 @@
-// The script of the console. Every page works without it.
+// Progressive enhancement for the console. Every page works without JavaScript.
 //
-// It does only what it names here, and takes no address from an attribute: a hole in the escaping must not become an action.
+// All actions are hard-coded and no URL is read from an attribute, so an escaping bug cannot trigger arbitrary requests.
 "use strict";
 
 const SHOWN_MS = 30_000;
@@ -11,30 +11,30 @@ const all = (selector, root = document) => [...root.querySelectorAll(selector)];
 const parsed = (html) => new DOMParser().parseFromString(html, "text/html");
 
 let saying;
-/** Tells the result of an action; a quiet one is for screen readers alone. */
+/** Shows a status message. A `quiet` message is announced only to screen readers. */
 function say(text, quiet = false) {
   Object.assign(one("#said"), { textContent: text, className: quiet ? "unseen" : "" });
   clearTimeout(saying);
   saying = setTimeout(() => (one("#said").textContent = ""), 6000);
 }
 
-/** Asks this console. At the end of the session the page is loaded again, which leads to the sign-in. */
+/** Sends a request to the console. If the session has expired, reloads the page, which redirects to sign-in. */
 async function ask(address, options = {}) {
   const response = await fetch(address, { redirect: "manual", ...options });
   if (response.type === "opaqueredirect") {
     location.assign(location.href);
-    throw new Error("The session has ended.");
+    throw new Error("Your session has expired. Sign in again.");
   }
   return response;
 }
 
-/** Returns the message of an answer that is a refusal. */
+/** Builds an `Error` from the message in an error response. */
 async function refusal(response) {
   const page = parsed(await response.text());
   return new Error((one("[role=alert], .empty p, .alone .card p", page) ?? page.body).textContent);
 }
 
-/** Returns a function that runs a GET a moment after its last call, and drops the answers to earlier calls. */
+/** Returns a debounced function that sends a GET request. Each call aborts the request in flight. */
 function latest(address, use) {
   let timer, running;
   return () => {
@@ -54,7 +54,7 @@ function latest(address, use) {
   };
 }
 
-// Values: in the page only while they are shown.
+// Secret values. They are in the DOM only while they are displayed.
 
 let veiled, hiding;
 let hidings = 0;
@@ -76,7 +76,7 @@ async function showValue(body) {
   const response = await ask(location.href, { method: "POST", body });
   if (!response.ok) throw await refusal(response);
   const shown = one("#value", parsed(await response.text()));
-  // The tab was hidden while the answer was on its way.
+  // Values were hidden (by a tab switch, for example) while the request was in flight.
   if (before !== hidings) return;
   const hasValues = one("#hide", shown);
   veiled = hasValues ? (veiled ?? one("#value")) : null;
@@ -84,7 +84,7 @@ async function showValue(body) {
   one("#hide, button", shown).focus();
   clearTimeout(hiding);
   if (hasValues) hiding = setTimeout(hideValues, SHOWN_MS);
-  say(hasValues ? "Shown for 30 seconds." : "The keys are listed.", true);
+  say(hasValues ? "Value shown for 30 seconds." : "Keys listed.", true);
 }
 
 let clearing;
@@ -93,9 +93,9 @@ async function copyValue(body) {
     if (!response.ok) throw await refusal(response);
     return new Blob([await response.text()], { type: "text/plain" });
   });
-  // The clipboard takes a promise during the click, and nothing after it.
+  // Browsers allow clipboard writes only during the click, so pass a promise instead of awaiting the response.
   await Promise.all([text, navigator.clipboard.write([new ClipboardItem({ "text/plain": text })])]);
-  say("Copied, and not shown.");
+  say("Value copied to the clipboard.");
   one("#clear-clipboard").hidden = false;
   clearTimeout(clearing);
   clearing = setTimeout(() => (one("#clear-clipboard").hidden = true), CLIPBOARD_MS);
@@ -110,7 +110,7 @@ function mask(button, masked) {
 function password() {
   const letters = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
   let drawn = "";
-  // Six bits that are no letter are dropped, so that all letters are equally likely.
+  // Rejection sampling: discard 6-bit values outside the alphabet to avoid bias.
   while (drawn.length < 32) drawn += letters[crypto.getRandomValues(new Uint8Array(1))[0] & 63] ?? "";
   return drawn;
 }
@@ -126,7 +126,7 @@ document.addEventListener("submit", (event) => {
     event.preventDefault();
     withValue[action](new URLSearchParams(new FormData(form, event.submitter))).catch((error) => say(error.message));
   } else if (form.method === "post") {
-    // The second click of a double click sends nothing.
+    // Prevent a double-click from submitting the form twice.
     if (Date.now() - sent < 1000) event.preventDefault();
     else sent = Date.now();
   }
@@ -137,7 +137,7 @@ const CLICKS = {
   "#clear-clipboard": async (button) => {
     await navigator.clipboard.writeText("");
     button.hidden = true;
-    say("The clipboard is cleared. A history of the system may still have the value.");
+    say("Clipboard cleared. The value may still be in your system's clipboard history.");
   },
   ".copy": (button) => navigator.clipboard.writeText(button.previousElementSibling.textContent).then(() => say("Copied.")),
   ".unmask": (button) => mask(button, button.textContent === "Hide"),
@@ -170,7 +170,7 @@ document.addEventListener("click", async (event) => {
   }
 });
 
-// The wizard: one form, one step at a time.
+// The "Store a new secret" wizard: a single form, displayed one step at a time.
 
 function addRow(key = "", value = "") {
   const row = one("#rows > .entry").cloneNode(true);
@@ -181,7 +181,7 @@ function addRow(key = "", value = "") {
   return row;
 }
 
-/** Makes rows of pasted lines like NAME=text. */
+/** Converts pasted KEY=value lines into rows. */
 function pasteRows(event) {
   const lines = event.clipboardData.getData("text").split(/\r?\n/).filter((line) => !/^\s*(#|$)/.test(line));
   const pairs = lines.map((line) => /^\s*(?:export\s+)?([^=\s]+)\s*=(.*)$/.exec(line));
@@ -205,13 +205,13 @@ function wizard(form) {
   const bytesLeft = () => VALUE_BYTES - new Blob([isPlain() ? field("plaintext").value : JSON.stringify(Object.fromEntries(pairs()))]).size;
   let at = 0;
 
-  /** Returns the field of the first step that lacks something, and the words for that. */
+  /** Validates the first step. Returns the invalid field (falsy if there is none) and its error message. */
   function lack() {
-    if (field("kms").value === "new" && !field("alias").value) return [field("alias"), "Give the new key an alias."];
-    if (isDatabase()) return [["username", "password", "host"].map(field).find((input) => !input.value), "Fill in this field."];
+    if (field("kms").value === "new" && !field("alias").value) return [field("alias"), "Enter an alias for the new key."];
+    if (isDatabase()) return [["username", "password", "host"].map(field).find((input) => !input.value), "This field is required."];
     const first = field(isPlain() ? "plaintext" : "key");
-    if (bytesLeft() < 0) return [first, "The value is longer than 65,536 bytes."];
-    if (isPlain() ? !first.value : !pairs().length) return [first, "Enter the value of the secret."];
+    if (bytesLeft() < 0) return [first, "The secret value exceeds the limit of 65,536 bytes."];
+    if (isPlain() ? !first.value : !pairs().length) return [first, "Enter a secret value."];
     const keys = new Set(pairs().map(([key]) => key).filter(Boolean));
     return [!isPlain() && keys.size < pairs().length && first, "Each row needs a unique key."];
   }
@@ -220,13 +220,13 @@ function wizard(form) {
     const or = (name, otherwise) => field(name).value.trim() || otherwise;
     const facts = {
       Name: or("name"),
-      Content: isDatabase() ? `Credentials of ${or("username")} at ${or("host")}` : isPlain() ? "Plaintext" : `${pairs().map(([key]) => key).join(", ")} (values hidden)`,
-      "Encrypted by": field("kms").value === "new" ? `${or("alias")} (new)` : field("kms").selectedOptions[0].text,
+      Value: isDatabase() ? `Credentials for ${or("username")} at ${or("host")}` : isPlain() ? "Plaintext" : `${pairs().map(([key]) => key).join(", ")} (values hidden)`,
+      "Encryption key": field("kms").value === "new" ? `${or("alias")} (new)` : field("kms").selectedOptions[0].text,
       Description: or("description", "none"),
       Tags: or("tags", "none").split(/\n+/).join(", "),
-      "Resource policy": or("policy") ? "yes" : "none",
+      "Resource policy": or("policy") ? "attached" : "none",
       Replicas: all("[name=replica]:checked").map((box) => box.value).join(", ") || "none",
-      Rotation: field("rotates").checked ? or("schedule") : "off",
+      Rotation: field("rotates").checked ? or("schedule") : "disabled",
     };
     const element = (name, textContent) => Object.assign(document.createElement(name), { textContent });
     one("#review").replaceChildren(...Object.entries(facts).flatMap(([name, fact]) => [element("dt", name), element("dd", fact)]));
@@ -246,7 +246,7 @@ function wizard(form) {
     const fields = all("input, textarea, select", steps[at]);
     const noRotator = at === 2 && field("rotates").checked && !field("rotator").value;
     const isTaken = one("#name-check a") && field("name");
-    const [lacking, words] = [lack(), [isTaken, "Choose another name."], [noRotator && field("rotator"), "Choose a rotation function."]][at] ?? [];
+    const [lacking, words] = [lack(), [isTaken, "Choose a different name."], [noRotator && field("rotator"), "Choose a rotation function."]][at] ?? [];
     if (lacking) lacking.setCustomValidity(words);
     const isValid = by < 0 || fields.every((input) => input.reportValidity());
     if (!isValid) return;
@@ -258,7 +258,7 @@ function wizard(form) {
 
   function clearWords() {
     for (const input of all(":is(input, textarea, select):invalid", form)) input.setCustomValidity("");
-    one("#bytes-left").textContent = `${bytesLeft().toLocaleString("en")} bytes left`;
+    one("#bytes-left").textContent = `${bytesLeft().toLocaleString("en")} bytes remaining`;
   }
 
   one("#next").addEventListener("click", () => (clearWords(), go(1)));
@@ -278,7 +278,7 @@ function wizard(form) {
 
 if (one("#wizard")) wizard(one("#wizard"));
 
-// Answers while one types.
+// Live search results and schedule preview.
 
 if (one("#search")) {
   const address = () => `?${new URLSearchParams([...new FormData(one("#search"))].filter(([, value]) => value))}`;
@@ -297,10 +297,10 @@ if (one("#schedule-check")) {
   if (!one("#wizard")) check();
 }
 
-// A link that the person has opened needs no further click.
+// Submit a sign-in link automatically if the user opened it directly.
 one("#link")?.requestSubmit(one("#link button"));
 
-// Shortcuts. The browser keeps one thing: that they are switched off.
+// Keyboard shortcuts. The on/off preference is the only data kept in local storage.
 
 const hasShortcuts = () => localStorage.getItem("shortcuts") !== "off";
 const SHORTCUTS = {

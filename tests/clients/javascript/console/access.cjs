@@ -1,4 +1,4 @@
-// "Who has access" against the explanation of each decision; passwords, MFA, and sessions on three nodes.
+// Checks "Who has access" against `policy explain`, and tests passwords, MFA and sessions on three nodes.
 "use strict";
 
 const { execFile } = require("node:child_process");
@@ -49,11 +49,11 @@ async function whoCanRead(page) {
     const words = ["policy", "explain", "--principal", arn, "--action", "secretsmanager:GetSecretValue", "--resource", "prod/db", "--output", "json"];
     return JSON.parse((await promisify(execFile)(process.env.CONCLAVE_BIN, [...words, ...more])).stdout).EvalDecision === "allowed";
   };
-  const counts = { yes: 0, if: 0, no: 0 };
+  const counts = { allowed: 0, conditional: 0, denied: 0 };
   const compare = async (arn) => {
     const [plain, withMfa] = [await isAllowed(arn), await isAllowed(arn, "--context", "aws:MultiFactorAuthPresent=true")];
-    const expected = plain && withMfa ? "yes" : plain || withMfa ? "if" : "no";
-    assert.equal(shown.get(arn.split("/").at(-1)) ?? "no", expected, arn);
+    const expected = plain && withMfa ? "allowed" : plain || withMfa ? "conditional" : "denied";
+    assert.equal(shown.get(arn.split("/").at(-1)) ?? "denied", expected, arn);
     counts[expected] += 1;
   };
   const sample = arns.filter((_, at) => at % Number(process.argv[2]) === 0);
@@ -68,7 +68,7 @@ async function whoCanRead(page) {
   return counts;
 }
 
-/** No editor of a policy overwrites a change that was made while it was open. */
+/** Policy editors never overwrite a concurrent change. */
 async function policyEditors(page) {
   const key = python(`print(kms.create_key()["KeyMetadata"]["KeyId"])`);
   const root = { Principal: { AWS: "arn:aws:iam::123456789012:root" } };
@@ -103,7 +103,7 @@ async function policyEditors(page) {
   await page.send("Delete");
   await page.sees("Deleted.");
 
-  // Every editor shows the findings of `policy lint`, and a user's page shows the boundary.
+  // Every editor shows the findings of `policy lint`, and a user's page shows the permissions boundary.
   for (const [url, button, statement, change] of editors.filter(([url]) => !url.includes("kind=policy"))) {
     python(`text = '${text("typo", { ...statement, Action: [statement.Action, "sts:AssumeRol"] })}'; ${change}`);
     await page.goto(url);
@@ -115,7 +115,7 @@ async function policyEditors(page) {
   await page.sees("Permissions boundary:");
 }
 
-/** The code of an MFA device, so many steps of 30 s from now. */
+/** Returns the TOTP code for the given 30-second time step. */
 function code(seed, steps) {
   const bits = [...seed.replace(/=/g, "")].map((letter) => "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567".indexOf(letter).toString(2).padStart(5, "0")).join("");
   const counter = Buffer.alloc(8);
@@ -127,8 +127,8 @@ function code(seed, steps) {
 async function passwords(root) {
   await root.goto("/us-east-1/grant?name=prod/db");
   await root.getByLabel("User or role name").fill("anna");
-  await root.send("Review the policy");
-  await root.send("Allow");
+  await root.send("Review policy");
+  await root.send("Grant access");
   const [, id, key] = /ID=(\S+)\s+export AWS_SECRET_ACCESS_KEY=(\S+)/.exec(await root.getByText("AWS_ACCESS_KEY_ID").textContent());
   const read = `boto3.client("secretsmanager", aws_access_key_id="${id}", aws_secret_access_key="${key}").get_secret_value(SecretId="prod/db")`;
   assert.equal(python(`print(${read}["SecretString"])`), CANARY);
@@ -161,13 +161,13 @@ async function passwords(root) {
     for (const origin of consoles) await page.goto(origin + secretUrl("prod/db")).then(() => page.heading(heading).waitFor());
   };
   await everywhere("prod/db");
-  await root.send("End all sessions");
+  await root.send("Revoke all sessions");
   await everywhere("Sign in");
 
   // The first device is never enabled, and does not block its name.
   for (let tries = 0; tries < 2; tries += 1) {
     await root.goto("/person?kind=user&name=anna");
-    await root.textbox("Name of a new device").fill("phone");
+    await root.textbox("Device name").fill("phone");
     await root.send("Add device");
   }
   const [seed, step] = [await root.getByText(/^[A-Z2-7=]{26,}$/).textContent(), Math.floor(Date.now() / 30_000)];
@@ -178,7 +178,7 @@ async function passwords(root) {
   await page.goto(secretUrl("prod/db"));
   await signIn(page, "anna", `${CANARY}-own`);
   await page.sees("Enter the six digits");
-  await signIn(page, "anna", `${CANARY}-own`, { "MFA code, if you have a device": code(seed, step + 1) });
+  await signIn(page, "anna", `${CANARY}-own`, { "MFA code (if enabled)": code(seed, step + 1) });
   await page.heading("prod/db").waitFor();
 
   const guesser = await open();

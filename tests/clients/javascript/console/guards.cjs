@@ -1,4 +1,4 @@
-// Texts of users stay texts, and forms, hosts and cookies that are not the console's own are refused.
+// User input is escaped, and cross-origin forms, unknown hosts and invalid cookies are rejected.
 "use strict";
 
 const { spawn } = require("node:child_process");
@@ -40,7 +40,7 @@ for user, text in json.loads(${JSON.stringify(JSON.stringify(users.map((user, pl
     await page.button("Show").click();
     await page.link("Hide").waitFor();
     assert.deepEqual((await page.getByRole("cell").allTextContents()).slice(0, 2), [text, text]);
-    // The other pages have the same escaping, so each sees every fifth text.
+    // The other pages share the same escaping, so each is tested with every fifth input.
     const query = encodeURIComponent(text);
     const others = [
       async () => visit(secretUrl(Name, "more")).then(async () => assert.equal(await page.textbox("Description").inputValue(), text)),
@@ -100,7 +100,7 @@ async function strangers() {
   return { name, value };
 }
 
-/** Starts the node again with TLS, as it runs outside `dev`. */
+/** Restarts the node with TLS, as it runs outside `dev`. */
 async function overTls({ name, value }) {
   const [node] = nodes();
   process.kill(node.pid, "SIGKILL");
@@ -110,7 +110,7 @@ async function overTls({ name, value }) {
   try {
     for (let tries = 0; !fingerprint; tries += 1) {
       await new Promise((resolve) => setTimeout(resolve, 200));
-      // The killed process may still have had the ports.
+      // The killed process may still have been holding the ports.
       if (server.exitCode !== null) server = start();
       try {
         fingerprint = conclave("console", "--fingerprint");

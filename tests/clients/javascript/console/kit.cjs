@@ -1,4 +1,4 @@
-// What the tests of the console share: a browser that notes all that must never happen, and the other clients.
+// Shared fixtures for the console tests: a browser that records security violations, and CLI and SDK clients.
 // Elements are found by role and visible name.
 "use strict";
 
@@ -30,11 +30,11 @@ const faults = [];
 
 function checkHeaders(url, headers) {
   for (const [name, value] of Object.entries(HEADERS)) if (headers[name] !== value) faults.push(`${url} lacks ${name}`);
-  if (!url.includes("/assets/") && headers["cache-control"] !== "no-store") faults.push(`${url} may be stored`);
+  if (!url.includes("/assets/") && headers["cache-control"] !== "no-store") faults.push(`${url} is cacheable`);
   if (headers["access-control-allow-origin"] || headers["content-encoding"]) faults.push(`${url} has CORS or is compressed`);
 }
 
-/** A tab in a browser of its own. `page.requests` has all that it has sent. `others` are origins that it may ask too. */
+/** Opens a page in a new browser context. `page.requests` records its requests. `others` lists additional allowed origins. */
 async function open({ others = [], ...options } = {}) {
   const context = await browser.newContext({ baseURL: consoles[0], viewport: { width: 1280, height: 800 }, ...options });
   context.setDefaultTimeout(30_000);
@@ -48,7 +48,7 @@ async function open({ others = [], ...options } = {}) {
   });
   page.on("response", (response) => isOwn(response.url()) && checkHeaders(response.url(), response.headers()));
   page.on("dialog", (dialog) => (faults.push(`a dialog: ${dialog.message()}`), dialog.dismiss()));
-  page.on("pageerror", (error) => faults.push(`the script has failed: ${error.stack}`));
+  page.on("pageerror", (error) => faults.push(`script error: ${error.stack}`));
   page.on("console", (message) => /Content.Security.Policy/i.test(message.text()) && faults.push(message.text()));
   for (const role of ["link", "button", "textbox", "radio", "checkbox", "combobox", "heading"]) {
     page[role] = (name) => page.getByRole(role, { name, exact: true });
@@ -61,7 +61,7 @@ async function open({ others = [], ...options } = {}) {
   return page;
 }
 
-/** The same, signed in as root by a link. */
+/** Like `open`, and signs in as root with a sign-in link. */
 async function signedIn(options = {}) {
   const page = await open(options);
   await page.goto(conclave("console", "--print", "--endpoints", nodes()[0].client_addr));
@@ -84,7 +84,7 @@ const versionsOf = async (SecretId) => (await secrets.listSecretVersionIds({ Sec
 /** Runs a test, and prints what it returns as JSON. */
 function run(test) {
   (async () => {
-    // No name but the test's own resolves.
+    // Only the test's own host name resolves.
     const args = ["--host-resolver-rules=MAP stranger.test 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"];
     browser = await chromium.launch({ executablePath: CHROMIUM, args });
     try {

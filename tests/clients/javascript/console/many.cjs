@@ -1,4 +1,4 @@
-// The list with many secrets: what a page costs, and each name once. The first argument is their number.
+// Measures the secrets list at scale and checks that pagination returns each name once. The argument is the secret count.
 "use strict";
 
 const { assert, run, signedIn } = require("./kit.cjs");

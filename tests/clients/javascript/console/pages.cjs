@@ -1,4 +1,4 @@
-// Walks through every page and its forms. axe-core checks each, and a picture of each is saved: light, dark and narrow.
+// Exercises every page and its forms. Checks each page with axe-core and saves light, dark and narrow screenshots.
 "use strict";
 
 const { execFileSync } = require("node:child_process");
@@ -18,12 +18,12 @@ async function look(page, name) {
     await page.screenshot({ path: `${process.env.SCREENS}/${name}-${form}.png`, fullPage: true, caret: "initial" });
     if (await page.evaluate(() => document.documentElement.scrollWidth > innerWidth)) violations.push(`${name}, ${form}: wider than the window`);
     if (form === "narrow") continue;
-    // The dark scheme differs in colours alone.
+    // The dark theme differs only in its colours.
     const found = await page.evaluate((options) => window.axe.run(options), { preload: false, ...(form === "dark" && { runOnly: ["color-contrast", "link-in-text-block"] }) });
     violations.push(...found.violations.map(({ id, nodes }) => `${name}, ${form}: ${id} at ${nodes[0].html} (${nodes[0].failureSummary})`));
   }
   looks += 1;
-  // The command in the footer has to be one that the command line takes.
+  // The CLI must accept the command in the footer.
   const [command] = await page.getByText(/^conclave [a-z]+ /).filter({ visible: true }).allTextContents().then((texts) => texts.slice(-1));
   if (command) execFileSync("sh", ["-c", `conclave() { "$CONCLAVE_BIN" "$@" --help; }; ${command}`]);
 }
@@ -41,9 +41,9 @@ async function fill() {
   for (const name of ["prod/payments/db", "prod/payments/stripe", "prod/mail/smtp"]) await valueOf(name);
   await secrets.putSecretValue({ SecretId: "prod/payments/db", SecretString: '{"engine":"postgres","host":"db.example.com","username":"app","password":"battery staple","port":5432}' });
   await secrets.deleteSecret({ SecretId: "legacy/ftp" });
-  // The rotator may not reach the host in the secrets, so a rotation fails before any connection.
+  // The secrets' host is not on the rotator's allow list, so rotation fails before it connects.
   conclave("rotator", "create", "postgres", "--builtin", "postgres", "--allow-host", "allowed.invalid", "--allow-user", "app");
-  // This function passes the test of a new schedule.
+  // This function passes the test that runs when a schedule is saved.
   const lambda = http.createServer((request, response) => request.resume().on("end", () => response.end("null"))).listen(0, "127.0.0.1").unref();
   await once(lambda, "listening");
   conclave("rotator", "create", "payments", "--lambda-url", `http://127.0.0.1:${lambda.address().port}`);
@@ -63,7 +63,7 @@ async function secretPages(page, at) {
   await page.button("Next").click();
   await page.checkbox("Automatic rotation").check();
   await page.getByRole("combobox", { name: "Rotation function" }).selectOption("postgres");
-  await page.sees("The next five windows");
+  await page.sees("Next five rotation windows");
   await look(page, "store-3");
   await page.button("Next").click();
   await look(page, "store-4");
@@ -100,13 +100,13 @@ async function secretPages(page, at) {
   await page.send("Compare");
   await look(page, "secret-compare");
   await at(secretUrl("prod/payments/db", "more"), "secret-more");
-  await page.textbox("Type its name to confirm").fill("another");
+  await page.textbox("Type the secret name to confirm").fill("another");
   await page.send("Schedule deletion");
   await page.sees("Nothing was deleted.");
 
   await page.goto("/us-east-1/secrets?prefix=ci/");
   await page.button("Select all").click();
-  await page.textbox("Tag").fill("owner");
+  await page.textbox("Tag key").fill("owner");
   await page.send("Add tag");
   assert((await secrets.describeSecret({ SecretId: "ci/registry" })).Tags.some((tag) => tag.Key === "owner"));
   await page.goto("/us-east-1/secrets?state=deleted");
@@ -122,15 +122,15 @@ async function secretPages(page, at) {
 async function peoplePages(page, at) {
   await at("/us-east-1/grant?name=prod/payments/db", "grant");
   await page.getByLabel("User or role name").fill("billing");
-  await page.send("Review the policy");
-  await page.send("Allow");
+  await page.send("Review policy");
+  await page.send("Grant access");
   await look(page, "new-key");
   await at(secretUrl("prod/payments/db", "access"), "secret-access");
   await at("/people", "people");
   await at("/person?kind=user&name=billing", "user");
   await page.send("Deactivate");
   assert.equal(python(`print(iam.list_access_keys(UserName="billing")["AccessKeyMetadata"][0]["Status"])`), "Inactive");
-  await page.textbox("Name of a new device").fill("phone");
+  await page.textbox("Device name").fill("phone");
   await page.send("Add device");
   await look(page, "mfa");
   for (const kind of ["policy", "group", "role"]) {
@@ -167,7 +167,7 @@ run(async () => {
   await page.goto("/us-east-1/keys");
   await page.textbox("Alias").fill("payments");
   await page.send("Create key");
-  await page.send("Rotate each year");
+  await page.send("Enable yearly rotation");
   await look(page, "key");
   await page.send("Disable");
   assert.equal(python(`print(kms.describe_key(KeyId="alias/payments")["KeyMetadata"]["KeyState"])`), "Disabled");

@@ -1,4 +1,4 @@
-// A value is in the page only while it is shown, and an edit never overwrites another one.
+// A secret value is in the DOM only while it is displayed, and an edit never overwrites a concurrent one.
 "use strict";
 
 const { CANARY, assert, conclave, consoles, open, run, secretUrl, secrets, signedIn, valueOf, versionsOf } = require("./kit.cjs");
@@ -24,11 +24,11 @@ async function showing() {
   assert(!(await Promise.all(bodies)).join().includes(CANARY));
 
   await page.button("Copy password").click();
-  await page.sees("Copied, and not shown.");
+  await page.sees("Value copied to the clipboard.");
   assert.equal(await clipboard(), CANARY);
   await hasNone("after Copy");
   await page.button("Clear clipboard").click();
-  await page.sees("The clipboard is cleared.");
+  await page.sees("Clipboard cleared.");
   assert.equal(await clipboard(), "");
 
   await page.button("Show user").click();
@@ -42,7 +42,7 @@ async function showing() {
   await hasNone("after Esc");
   await show();
   await page.evaluate(() => {
-    // A browser without a window never hides a tab.
+    // A headless browser never hides a tab.
     Object.defineProperty(document, "hidden", { value: true, configurable: true });
     document.dispatchEvent(new Event("visibilitychange"));
     delete document.hidden;
@@ -81,7 +81,7 @@ async function editing() {
   }
   await pages[0].send("Save");
   await pages[1].send("Save");
-  await pages[1].sees("The secret has changed since you began: version 2 by root.");
+  await pages[1].sees("The secret was changed while you were editing it: version 2 by root.");
   assert.match(await pages[1].textbox("New value").inputValue(), /of browser 1/);
   assert.match(await pages[1].textbox("Current value").inputValue(), /of browser 0/);
   assert.equal(await versionsOf("edited"), 2);
@@ -102,7 +102,7 @@ async function editingRows() {
   await page.goto(secretUrl("rows"));
   await page.send("Edit");
   await page.send("Review changes");
-  await page.sees("The two values are the same.");
+  await page.sees("The values are identical.");
   await page.textbox("Value").nth(0).fill("6432");
   await page.textbox("Value").nth(2).fill("2");
   await page.button("Remove").nth(1).click();
@@ -123,7 +123,7 @@ async function linking() {
   await first.goto(link);
   await first.heading("Secrets").waitFor();
   await first.goto(conclave("console", "--print"));
-  await first.sees("Continue only if you made it yourself.");
+  await first.sees("Continue only if you created it yourself.");
   await second.goto(link);
   await second.sees("The link is good once");
 }

@@ -1,4 +1,4 @@
-// Stores secrets by the wizard: with a mouse, with the keyboard alone, and without JavaScript.
+// Stores secrets through the wizard: with a mouse, with only the keyboard, and without JavaScript.
 "use strict";
 
 const { execFileSync } = require("node:child_process");
@@ -30,7 +30,7 @@ async function withMouse() {
   const withValue = page.requests.filter((request) => request.postData()?.includes(CANARY));
   assert.equal(withValue.length, 1);
   assert.equal(python(`print(kms.describe_key(KeyId="${(await secrets.describeSecret({ SecretId: "MyTestSecret" })).KmsKeyId}")["KeyMetadata"]["KeyId"])`), keyId);
-  // The same form again, as a browser without the script sends it on a double click.
+  // Resubmit the form, as a double-click does without JavaScript.
   const again = (body) => fetch("store", { method: "POST", body: new URLSearchParams(body) }).then((answer) => answer.url);
   assert.match(await page.evaluate(again, withValue[0].postData()), /done=stored/);
   assert.equal(await versionsOf("MyTestSecret"), 1);
@@ -94,7 +94,7 @@ async function withoutScript() {
   await page.send("Store");
   await page.sees("A port is a number");
   await page.textbox("Port").fill("5432");
-  // A refusal leaves neither a secret nor a key behind.
+  // A rejected submission leaves neither a secret nor a key behind.
   const keys = () => python(`print(len(kms.list_keys()["Keys"]))`);
   const [before, everybody] = [keys(), '{"Version":"2012-10-17","Statement":{"Effect":"Allow","Principal":"*","Action":"*","Resource":"*"}}'];
   await page.getByRole("combobox", { name: "Encryption key" }).selectOption("Add new key");
