@@ -1,8 +1,8 @@
-# A configuration of the OpenTelemetry Collector (its contrib build) beside each node. It sends the node's metrics and
-# its audit records on by OTLP. The records need `[audit.file] path = "/var/log/conclave/audit.json"` in conclave.toml,
-# and the collector's user must be in the group conclave.
+# Example configuration for an OpenTelemetry Collector (contrib distribution) that runs alongside each node and exports
+# its metrics and audit records over OTLP. For audit records, set `[audit.file] path = "/var/log/conclave/audit.json"`
+# in conclave.toml and add the collector's user to the conclave group.
 extensions:
-  # Remembers the place in the file, so that a restart neither skips nor repeats records.
+  # Persists the file offset, so that a restart neither skips nor repeats records.
   file_storage:
     directory: /var/lib/otelcol-contrib
 

@@ -1,4 +1,4 @@
-# A configuration of Prometheus for one cluster. The rules and the dashboard expect the job's name `conclave`.
+# Example Prometheus configuration for one cluster. The rules and the dashboard expect the job name `conclave`.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s

@@ -1,6 +1,6 @@
-# Tests of rules.yml: promtool test rules rules-test.yml
+# Unit tests for rules.yml. Run: promtool test rules rules-test.yml
 #
-# Each test has half an hour of a node that needs the alert, and of one that does not.
+# Each test has series for a node that must trigger the alert ("bad") and for one that must not ("good").
 rule_files:
   - rules.yml
 

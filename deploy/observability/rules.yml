@@ -1,4 +1,4 @@
-# Alerts for a cluster. rules-test.yml has a test of each.
+# Prometheus alerting rules for a Conclave cluster. Each alert has a test in rules-test.yml.
 groups:
   - name: conclave
     rules:
@@ -7,7 +7,7 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: The node does not answer. Start it, or replace it.
+          summary: The node is down or unreachable. Restart or replace it.
       - alert: ConclaveSealed
         expr: conclave_sealed == 1
         for: 2m
@@ -19,30 +19,30 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: The node finds no quorum and serves nothing. See conclave cluster status.
+          summary: The node has no quorum and cannot serve requests. Run conclave cluster status.
       - alert: ConclavePeerUnreachable
         expr: conclave_peer_up == 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: Node {{ $labels.peer }} does not answer this node. Look at it and at the network between them.
+          summary: Node {{ $labels.peer }} is unreachable from this node. Check the peer and the network.
       - alert: ConclaveNodeBehind
         expr: >-
           max by (job) (conclave_raft_committed_index) - on (job) group_right () conclave_raft_applied_index > 100000
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: The node is far behind the cluster and does not catch up. Look at its disk and its network.
+          summary: The node is lagging far behind the cluster. Check its disk and network.
       - alert: ConclaveManyElections
         expr: changes(conclave_raft_term[15m]) > 3
         labels: {severity: warning}
         annotations:
-          summary: The leader changes all the time. Look for a slow disk or a bad network.
+          summary: Leader elections are frequent. Check for a slow disk or an unreliable network.
       - alert: ConclaveStatesDiffer
         expr: conclave_raft_differing_members > 0
         labels: {severity: critical}
         annotations:
-          summary: Nodes have different states. conclave cluster digest shows which one stands alone.
+          summary: The replicated state has diverged. Run conclave cluster digest to find the node that differs.
       - alert: ConclaveRequestsFail
         expr: >-
           rate(conclave_requests_failed_total[5m]) > 0.01 * sum without (service, operation, code)
@@ -50,7 +50,7 @@ groups:
         for: 10m
         labels: {severity: critical}
         annotations:
-          summary: More than one request in a hundred fails by a fault of the cluster. Read the journal of the node.
+          summary: More than 1% of requests are failing with server errors. Check the node's log.
       - alert: ConclaveSlowReads
         expr: >-
           histogram_quantile(0.99, rate(conclave_request_duration_seconds_bucket{operation="GetSecretValue"}[5m])) >
@@ -58,67 +58,69 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: One read in a hundred takes more than 250 ms. Look at processor, disk and network.
+          summary: The p99 read latency is above 250 ms. Check CPU, disk and network.
       - alert: ConclaveSlowDisk
         expr: histogram_quantile(0.99, rate(conclave_disk_sync_duration_seconds_bucket[5m])) > 0.1
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: One sync in a hundred takes more than 100 ms. Writes and reads wait for this disk.
+          summary: The p99 disk sync latency is above 100 ms, which delays both writes and reads.
       - alert: ConclaveDiskFills
         expr: >-
           conclave_disk_free_bytes < 0.2 * conclave_disk_size_bytes or conclave_disk_free_bytes < 256 * 1024 * 1024
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: The disk of the node is nearly full. A node without space serves nothing.
+          summary: The node's disk is almost full. A node with a full disk cannot serve requests.
       - alert: ConclaveClocksDiffer
         expr: abs(conclave_peer_clock_offset_seconds) > 1
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: The clock of node {{ $labels.peer }} is off against this one. Beyond 5 s, purges and rotations wait.
+          summary: >-
+            Clock skew between this node and node {{ $labels.peer }} exceeds 1 s. Above 5 s, scheduled deletions and
+            rotations are paused.
       - alert: ConclaveCertificateEnds
         expr: conclave_certificate_end_timestamp_seconds - time() < 14 * 86400
         labels: {severity: warning}
         annotations:
-          summary: The certificate {{ $labels.certificate }} ends within 14 days. See conclave cluster certificates.
+          summary: The {{ $labels.certificate }} certificate expires within 14 days. Run conclave cluster certificates.
       - alert: ConclaveCertificateFileUnusable
         expr: conclave_tls_reload_failed == 1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: A changed file of a certificate cannot be used. The journal of the node names it.
+          summary: A changed certificate file failed to reload. Check the node's log for the file name.
       - alert: ConclaveRotationFailed
         expr: increase(conclave_rotation_total{result="failed"}[1h]) > 0
         labels: {severity: warning}
         annotations:
-          summary: A rotation has failed. conclave audit lookup finds the event RotationFailed with its secret.
+          summary: A rotation failed. Run conclave audit lookup --event RotationFailed to find the secret.
       - alert: ConclaveBackupOverdue
         expr: conclave_backup_overdue == 1
         labels: {severity: critical}
         annotations:
-          summary: Two scheduled backups are missing. conclave backup schedule show says why.
+          summary: Two scheduled backups were missed. Run conclave backup schedule show to see the cause.
       - alert: ConclaveAuditUnavailable
         expr: conclave_audit_ready == 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: The node cannot write audit records, and gives no values. Free space on its disk.
+          summary: The node cannot write audit records, so it is not returning secret values. Free up disk space.
       - alert: ConclaveAuditRecordsEvicted
         expr: delta(conclave_audit_evicted_records[1h]) > 0
         labels: {severity: critical}
         annotations:
           summary: >-
-            The audit trail is full and evicts records before they expire. Find the cause with conclave audit lookup
-            --all-accounts --event AuditEviction, or raise max_bytes in [audit].
+            The audit trail is full and is evicting records before they expire. Find the cause with conclave audit
+            lookup --all-accounts --event AuditEviction, or raise max_bytes in [audit].
       - alert: ConclaveAuditSinkBehind
         expr: >-
           conclave_audit_sink_lag_records > ignoring (sink) group_left () 60 * rate(conclave_audit_records_total[5m])
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: The sink {{ $labels.sink }} is more than a minute of audit records behind.
+          summary: The {{ $labels.sink }} audit sink is lagging by more than a minute.
       - alert: ConclaveAuditSinkSkippedRecords
         # The second term catches records that were skipped before the first scrape.
         expr: >-
@@ -127,7 +129,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: >-
-            The sink {{ $labels.sink }} skipped audit records. Search the node's log for "audit sink skipped".
+            The {{ $labels.sink }} audit sink skipped records. Search the node's log for "audit sink skipped".
       - alert: ConclaveAccessDenied
         expr: increase(conclave_requests_denied_total[5m]) > 0
         labels: {severity: info}
@@ -138,15 +140,17 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: More than one request a second has no good credential. conclave audit lookup shows the addresses.
+          summary: >-
+            More than one request per second is failing authentication. Run conclave audit lookup to find the source
+            addresses.
       - alert: ConclaveKeysMayBeSwapped
         expr: conclave_key_memory_unlocked_bytes > 0
         labels: {severity: warning}
         annotations:
-          summary: Memory with keys may be swapped out. Raise LimitMEMLOCK.
+          summary: Key material is not locked in memory and may be swapped to disk. Raise LimitMEMLOCK.
       - alert: ConclaveBarrierTermOverdue
         expr: conclave_barrier_term_overdue == 1
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: A new barrier term is due. Run conclave operator rotate-barrier.
+          summary: Barrier key rotation is overdue. Run conclave operator rotate-barrier.
