@@ -1,4 +1,4 @@
-// A service that follows the rotating password of its PostgreSQL, and whose users notice nothing.
+// Example service that picks up rotations of its PostgreSQL password without downtime.
 //
 //	go install google.golang.org/protobuf/cmd/protoc-gen-go@latest
 //	go install google.golang.org/grpc/cmd/protoc-gen-go-grpc@latest
@@ -30,10 +30,10 @@ import (
 	"google.golang.org/grpc/credentials"
 )
 
-// Time of silence after which a node is left. A good one tells its progress every 10 seconds.
+// Idle timeout before failing over to the next node. A healthy node reports progress every 10 seconds.
 const silence = 30 * time.Second
 
-// follow calls use with each new value of a secret. While no node answers, the last one stays in use.
+// follow calls use with each new value of a secret. If no node is reachable, the last value stays in use.
 func follow(name string, use func(value string) error) {
 	nodes := strings.Split(os.Getenv("CONCLAVE_ENDPOINTS"), ",")
 	request := &secretsv1.WatchSecretsRequest{SecretIds: []string{name}, IncludeValues: true}
@@ -56,33 +56,33 @@ func watch(node string, request *secretsv1.WatchSecretsRequest, use func(value s
 	defer conn.Close()
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	patience := time.AfterFunc(silence, cancel)
-	defer patience.Stop()
+	idleTimer := time.AfterFunc(silence, cancel)
+	defer idleTimer.Stop()
 	stream, err := secretsv1.NewSecretsClient(conn).WatchSecrets(ctx, request)
 	if err != nil {
 		return err
 	}
 	for {
-		told, err := stream.Recv()
+		response, err := stream.Recv()
 		if err != nil {
 			return err
 		}
-		patience.Reset(silence)
-		if value := told.GetChanged().GetValue(); value != nil {
+		idleTimer.Reset(silence)
+		if value := response.GetChanged().GetValue(); value != nil {
 			if err := use(value.GetSecretString()); err != nil {
 				return err
 			}
 		}
-		// The next stream goes on from here. A value that could not be used is told again.
-		request.AfterIndex = &told.Index
-		if len(told.History) > 0 {
-			request.History = told.History
+		// The next stream resumes from here, so a value that could not be applied is delivered again.
+		request.AfterIndex = &response.Index
+		if len(response.History) > 0 {
+			request.History = response.History
 		}
 	}
 }
 
-// identity reads the files for each connection, because certificates are renewed. A node ends a connection with the
-// certificate.
+// identity reloads the TLS files for each connection to pick up renewed certificates. A node closes the connection
+// when the client certificate expires.
 func identity() (*tls.Config, error) {
 	ca, err := os.ReadFile(os.Getenv("CONCLAVE_CA"))
 	if err != nil {
@@ -97,7 +97,7 @@ func identity() (*tls.Config, error) {
 	return &tls.Config{RootCAs: roots, Certificates: []tls.Certificate{own}}, nil
 }
 
-// database has connections with the newest password. The old ones go on until the new password works.
+// database is a connection pool that uses the latest password. The old pool stays in use until the new password works.
 type database struct {
 	mutex sync.RWMutex
 	pool  *sql.DB
@@ -111,7 +111,7 @@ func (database *database) use(value string) error {
 	if err := json.Unmarshal([]byte(value), &secret); err != nil {
 		return err
 	}
-	// Not a URL: the error for a bad one quotes it, with the password.
+	// Avoid the URL form: its parse errors include the password.
 	quoted := strings.NewReplacer(`\`, `\\`, `'`, `\'`).Replace
 	login := fmt.Sprintf("host='%s' port='%s' user='%s' password='%s' dbname='%s'",
 		quoted(secret.Host), secret.Port, quoted(secret.Username), quoted(secret.Password), quoted(secret.DBName))

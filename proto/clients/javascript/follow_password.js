@@ -1,4 +1,4 @@
-// A service that follows the rotating password of its PostgreSQL, and whose users notice nothing.
+// Example service that picks up rotations of its PostgreSQL password without downtime.
 //
 //     npm install @grpc/grpc-js @grpc/proto-loader pg
 //     node proto/clients/javascript/follow_password.js SECRET STATUS
@@ -11,7 +11,7 @@ const grpc = require('@grpc/grpc-js');
 const protoLoader = require('@grpc/proto-loader');
 const { Pool } = require('pg');
 
-// Time of silence after which a node is left. A good one tells its progress every 10 seconds.
+// Idle timeout before failing over to the next node. A healthy node reports progress every 10 seconds.
 const SILENCE_MS = 30_000;
 
 const proto = protoLoader.loadSync('conclave/secrets/v1/secrets.proto', {
@@ -21,7 +21,7 @@ const proto = protoLoader.loadSync('conclave/secrets/v1/secrets.proto', {
 });
 const { Secrets } = grpc.loadPackageDefinition(proto).conclave.secrets.v1;
 
-// Calls `use` with each new value of a secret. While no node answers, the last one stays in use.
+// Calls `use` with each new value of a secret. If no node is reachable, the last value stays in use.
 async function follow(name, use) {
   const nodes = process.env.CONCLAVE_ENDPOINTS.split(',');
   const request = { secret_ids: [name], include_values: true };
@@ -33,24 +33,24 @@ async function follow(name, use) {
 }
 
 async function watch(node, request, use) {
-  // The files are read for each connection, because certificates are renewed. A node ends it with the certificate.
+  // Reload the TLS files to pick up renewals. A node closes the connection when the client certificate expires.
   const [ca, key, cert] = ['CA', 'KEY', 'CERT'].map((name) => fs.readFileSync(process.env[`CONCLAVE_${name}`]));
   const client = new Secrets(node, grpc.credentials.createSsl(ca, key, cert));
   const stream = client.WatchSecrets(request);
-  // The loop throws the errors of the stream. One that comes after the loop, such as that of `cancel`, is no news.
+  // The loop below throws stream errors. Ignore those emitted after it exits, such as the one caused by `cancel`.
   stream.on('error', () => {});
   const silence = setTimeout(() => stream.cancel(), SILENCE_MS);
   try {
-    for await (const told of stream) {
+    for await (const response of stream) {
       silence.refresh();
-      if (told.changed?.value) await use(parse(told.changed.value.secret_string));
-      // The next stream goes on from here. A value that could not be used is told again.
-      request.after_index = told.index;
-      request.history = told.history ?? request.history;
+      if (response.changed?.value) await use(parse(response.changed.value.secret_string));
+      // The next stream resumes from here, so a value that could not be applied is delivered again.
+      request.after_index = response.index;
+      request.history = response.history ?? request.history;
     }
   } finally {
     clearTimeout(silence);
-    // Without this, a stream whose value could not be used would stay open.
+    // Without this, the stream would stay open when `use` throws.
     stream.cancel();
     client.close();
   }
@@ -60,12 +60,12 @@ function parse(secret) {
   try {
     return JSON.parse(secret);
   } catch {
-    // The error of `JSON.parse` quotes the secret.
+    // Discard the original error, because its message includes the secret.
     throw new Error('the secret is not JSON');
   }
 }
 
-// Connections with the newest password. The old ones go on until the new password works.
+// A connection pool that uses the latest password. The old pool stays in use until the new password works.
 class Database {
   async use({ host, port, username, password, dbname = 'postgres' }) {
     const pool = new Pool({ host, port, user: username, password, database: dbname });

@@ -1,4 +1,4 @@
-"""A service that follows the rotating password of its PostgreSQL, and whose users notice nothing.
+"""Example service that picks up rotations of its PostgreSQL password without downtime.
 
     pip install grpcio grpcio-tools 'psycopg[binary]'
     python -m grpc_tools.protoc -Iproto --python_out=. --grpc_python_out=. proto/conclave/secrets/v1/secrets.proto
@@ -18,44 +18,44 @@ import grpc
 import psycopg
 from conclave.secrets.v1 import secrets_pb2, secrets_pb2_grpc
 
-# Seconds of silence after which a node is left. A good one tells its progress every 10.
+# Idle timeout, in seconds, before failing over to the next node. A healthy node reports progress every 10 seconds.
 SILENCE = 30
 
 
 def follow(name, use):
-    """Calls `use` with each new value of a secret. While no node answers, the last one stays in use."""
+    """Calls `use` with each new value of a secret. If no node is reachable, the last value stays in use."""
     request = secrets_pb2.WatchSecretsRequest(secret_ids=[name], include_values=True)
     for node in itertools.cycle(os.environ["CONCLAVE_ENDPOINTS"].split(",")):
         try:
             watch(node, request, use)
-        except Exception as error:  # Whatever is wrong with one node or value, the next one may be good.
+        except Exception as error:  # Retry on any error: the next node or value may work.
             print(f"{node}: {error}", file=sys.stderr)
         time.sleep(0.5)
 
 
 def watch(node, request, use):
-    # The files are read for each connection, because certificates are renewed. A node ends it with the certificate.
+    # Reload the TLS files to pick up renewals. A node closes the connection when the client certificate expires.
     ca, key, cert = (pathlib.Path(os.environ[f"CONCLAVE_{name}"]).read_bytes() for name in ("CA", "KEY", "CERT"))
     with grpc.secure_channel(node, grpc.ssl_channel_credentials(ca, key, cert)) as channel:
         stream = secrets_pb2_grpc.SecretsStub(channel).WatchSecrets(request)
         silence = threading.Timer(SILENCE, stream.cancel)
         silence.start()
         try:
-            for told in stream:
+            for response in stream:
                 silence.cancel()
                 silence = threading.Timer(SILENCE, stream.cancel)
                 silence.start()
-                if told.changed.HasField("value"):
-                    use(json.loads(told.changed.value.secret_string))
-                # The next stream goes on from here. A value that could not be used is told again.
-                request.after_index = told.index
-                request.history = told.history or request.history
+                if response.changed.HasField("value"):
+                    use(json.loads(response.changed.value.secret_string))
+                # The next stream resumes from here, so a value that could not be applied is delivered again.
+                request.after_index = response.index
+                request.history = response.history or request.history
         finally:
             silence.cancel()
 
 
 class Database:
-    """A connection with the newest password. The old one goes on until the new password works."""
+    """A connection that uses the latest password. The old connection stays in use until the new password works."""
 
     def __init__(self):
         self.secret = None
@@ -73,7 +73,7 @@ class Database:
 
     def query(self, statement):
         with self.lock:
-            if self.connection.closed:  # The database has ended it.
+            if self.connection.closed:  # Closed by the server.
                 self.connection = log_in(self.secret)
             return self.connection.execute(statement).fetchone()
 
