@@ -6,10 +6,10 @@ use types::{AccessKeyId, AccountId, ApiError, Namespace, Plaintext, Timestamp, l
 
 use crate::api::accounts::{CloseAccountInput, CreateAccountInput, ListAccountsInput, ReopenAccountInput};
 use crate::authorize::{Action, Authorized};
-use crate::cluster::no_resource;
+use crate::declare::no_resource;
 use crate::door::{Plan, Read, UseCase, View, Write};
 use crate::record::administration;
-use crate::shape::Constraints;
+use crate::shape::constraints::Constraints;
 use crate::shape::identity::NewAccessKey;
 
 /// Accounts of a page where the request does not say, and at most.

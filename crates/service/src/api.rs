@@ -25,7 +25,9 @@ pub use rotation::*;
 pub use watch::{ChangedSecret, UnseenSecret, WatchEvent, WatchMessage, WatchSecretsInput};
 
 use ::api::{Entries, Output, Told, Value, Writer, answers, filled};
-use types::{ApiError, Plaintext, Region, SecretArn, SecretName, StagingLabel, Tag, Timestamp, ValueKind, VersionId};
+use types::{ApiError, Plaintext, Region, SecretArn, SecretName, StagingLabel, Tag, Timestamp, VersionId};
+
+use crate::vault::SecretValue;
 
 /// CreateSecret's answer.
 #[derive(Clone, Debug)]
@@ -38,61 +40,6 @@ pub struct CreateSecretOutput {
     pub version_id: Option<VersionId>,
     /// Omitted on the wire when it is not replicated.
     pub replication_status: Vec<ReplicationStatusDescription>,
-}
-
-/// A value in the clear, on its way to the caller.
-#[derive(Debug)]
-pub enum SecretValue {
-    /// SecretString: UTF-8.
-    String(Plaintext),
-    /// SecretBinary.
-    Binary(Plaintext),
-}
-
-impl SecretValue {
-    /// Puts a value together.
-    pub const fn new(kind: ValueKind, bytes: Plaintext) -> Self {
-        match kind {
-            ValueKind::String => Self::String(bytes),
-            ValueKind::Binary => Self::Binary(bytes),
-        }
-    }
-
-    /// Kind of the value.
-    pub const fn kind(&self) -> ValueKind {
-        match self {
-            Self::String(_) => ValueKind::String,
-            Self::Binary(_) => ValueKind::Binary,
-        }
-    }
-
-    fn string(&self) -> Value<'_> {
-        match self {
-            Self::String(text) => Value::SecretText(text),
-            Self::Binary(_) => Value::Absent,
-        }
-    }
-
-    fn binary(&self) -> Value<'_> {
-        match self {
-            Self::String(_) => Value::Absent,
-            Self::Binary(bytes) => Value::SecretBlob(bytes),
-        }
-    }
-
-    /// Bytes of the value, owned.
-    pub fn into_plaintext(self) -> Plaintext {
-        match self {
-            Self::String(bytes) | Self::Binary(bytes) => bytes,
-        }
-    }
-
-    /// Bytes of the value.
-    pub const fn plaintext(&self) -> &Plaintext {
-        match self {
-            Self::String(bytes) | Self::Binary(bytes) => bytes,
-        }
-    }
 }
 
 /// GetSecretValue's answer.

@@ -19,7 +19,7 @@ use types::{ApiError, ErrorCode, Namespace, NodeId, Timestamp, limits};
 
 use crate::api::cluster::{DropAuthorityInput, ListCertificatesInput, SetAuthorityInput, SetClientAuthorityInput};
 use crate::authorize::{Action, Authorized};
-use crate::cluster::no_resource;
+use crate::declare::no_resource;
 use crate::door::{Plan, Read, UseCase, View, Write};
 use crate::record::administration;
 

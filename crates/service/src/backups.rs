@@ -17,7 +17,7 @@ mod place;
 pub(crate) mod recover;
 mod times;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use ::backups::{AddressingStyle, Bucket, Found, Place, Problem, Store};
@@ -30,22 +30,26 @@ use state::{
     Applied, BackupProgress, BackupSchedule, BackupTerms, Command, KeptBackups, MadeBackup, SetBackupSchedule, State,
 };
 use storage::backup::BackupReader;
+use tasks::{FairPool, PoolLimits};
 use types::{ApiError, ErrorCode, Namespace, Principal, Timestamp, limits};
 
 pub use self::recover::RecoverSecretOutput;
 use self::times::{Times, is_overdue};
+use crate::administration::{Administration, in_no_cluster};
 use crate::api::backups::{
     BackupScheduleInput, DescribeBackupsInput, ListBackupsInput, RemoveBackupScheduleInput, RewrapBackupInput,
     SetBackupScheduleInput,
 };
 use crate::authorize::{Action, Authorized, authorize};
 use crate::caller::Caller;
-use crate::cluster::{Administration, OfCluster, in_no_cluster, no_resource};
+use crate::cluster::OfCluster;
+use crate::declare::no_resource;
+use crate::door::resource_id::SecretTarget;
 use crate::door::{Plan, Read, UseCase, View, Write, deadline};
+use crate::reach::{Destinations, Reach};
 use crate::record::{OpenRecord, administration};
 use crate::registry::may_read;
 use crate::service::Service;
-use crate::shape::{self, SecretTarget};
 
 /// Bounds of the time between two backups.
 const EVERY_SECONDS: std::ops::RangeInclusive<u64> = 60..=30 * 24 * 60 * 60;
@@ -68,6 +72,23 @@ pub struct BackupPieces {
 impl std::fmt::Debug for BackupPieces {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "BackupPieces({} secrets)", self.secrets)
+    }
+}
+
+/// Concurrent searches of backups: one for each principal, since a search reads as fast as it can.
+const BACKUP_SEARCHES: PoolLimits = PoolLimits { capacity: 2, share_percent: 50, waiters: 0 };
+
+/// The runtime state of backups.
+pub(crate) struct BackupState {
+    /// The stores that scheduled backups may go to, once the node makes them.
+    reach: OnceLock<Arc<Reach>>,
+    /// Keyed by principal, because only one account may read backups.
+    pub(crate) searches: FairPool<Option<String>>,
+}
+
+impl Default for BackupState {
+    fn default() -> Self {
+        Self { reach: OnceLock::new(), searches: FairPool::new(BACKUP_SEARCHES) }
     }
 }
 
@@ -100,7 +121,7 @@ impl Service {
     /// Has this node make the scheduled backups whenever it leads, for as long as the service is there. `ports` are
     /// those of the node that are not in its membership.
     pub fn keep_backups(&self, ports: Vec<u16>) {
-        self.door.backup_reach.get_or_init(|| Arc::new(self.reach(crate::Destinations::default(), ports)));
+        self.door.extension::<BackupState>().reach.get_or_init(|| Arc::new(self.reach(Destinations::default(), ports)));
         tasks::spawn(engine::run(Arc::downgrade(&self.door)));
     }
 
@@ -351,7 +372,8 @@ impl UseCase for PutBackupSchedule {
 
     fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError> {
         let mut input = input.schedule.unwrap_or_default();
-        let credentials = input.credentials_secret.take().map(|id| shape::secret_target(Some(id), namespace));
+        let credentials =
+            input.credentials_secret.take().map(|id| crate::door::resource_id::secret_target(Some(id), namespace));
         Ok(SetBackupScheduleRequest { terms: terms(input)?, credentials: credentials.transpose()? })
     }
 }

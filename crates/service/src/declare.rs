@@ -41,4 +41,19 @@ macro_rules! plain_write {
     )+};
 }
 
-pub(crate) use {plain_write, use_case};
+/// Implements [`Target`](crate::authorize::Target) for requests without a resource.
+macro_rules! no_resource {
+    ($($command:ty),+) => {
+        $(impl $crate::authorize::Target for $command {
+            fn resource(&self) -> Option<&str> {
+                None
+            }
+
+            fn object<'v>(&'v self, _: &'v $crate::door::View<'_>) -> $crate::authorize::Object<'v> {
+                $crate::authorize::Object::Any
+            }
+        })+
+    };
+}
+
+pub(crate) use {no_resource, plain_write, use_case};

@@ -1,51 +1,38 @@
 //! The door: every request goes throttle -> authenticate -> shape -> authorize -> act -> record, and there is no other
 //! way in.
 
+mod context;
+mod extensions;
+pub(crate) mod resource_id;
 mod use_case;
 
+use std::any::Any;
 use std::net::IpAddr;
-use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, OnceLock};
-use std::time::{Duration, Instant};
+use std::sync::Arc;
+use std::time::Duration;
 
 use api::Operation;
 use consensus::{Clock, NoQuorum, Proposal, ProposeError, Published};
 use key_service::Barrier;
-use state::{Access, Command, Outcome, Refusal, Secret, State, VersionEntry};
-use tasks::{FairPool, PoolLimits};
+use state::{Command, Outcome, Refusal, State};
 use types::{ApiError, ErrorCode, Namespace, Principal, ProposalId, Region, Timestamp, limits};
 
 use crate::authenticate::{Authenticator, Proved};
-use crate::authorize::{Action, authorize_any, rests_on_tags};
+use crate::authorize::{Action, authorize_any, must_be_admitted, rests_on_tags};
 use crate::caller::{Answer, Caller, Credential};
-use crate::console::{ConsolePlace, Hashing, Load, Searches};
 use crate::key_uses::KeyUses;
-use crate::monitoring::Monitor;
-use crate::reach::Reach;
 use crate::reads::{Relaxation, RelaxedReads, consistency};
 use crate::record::{IS_AUDITED, OpenRecord, Recorder, Recording};
-use crate::replicated::{Members, Replicated};
-use crate::rotation_functions::{RegisteredFunctions, RotationFunctions};
-use crate::rotations::Counters;
-use crate::sealing::KeyCustody;
-use crate::secrets::DateOrders;
-use crate::sessions::Session;
-use crate::sessions::web_identity::IdentityProviders;
-use crate::shape::SecretTarget;
+use crate::replicated::Replicated;
 use crate::throttle::{ServiceLimits, Throttle, Turn};
-use crate::touch::{FirstRead, Touches};
 use crate::vault::Vault;
-use crate::watch::Watchers;
 use crate::work::Work;
+pub(crate) use context::{View, deadline, not_on_a_replica};
+pub(crate) use extensions::Extensions;
 pub(crate) use use_case::{Call, DynRead, DynUseCase, DynWrite, Plan, Read, UseCase, Write};
 
-const MARKED_FOR_DELETION: &str = "You can't perform this operation on the secret because it was marked for deletion.";
 const SEALED: &str = "The node is sealed.";
-const NOT_ON_A_REPLICA: &str =
-    "Operation not permitted on a replica secret. Call must be made in primary secret's region.";
 const KEEPS_CHANGING: &str = "What the request is about keeps changing. Nothing was changed.";
-/// Concurrent searches of backups: one for each principal, since a search reads as fast as it can.
-const BACKUP_SEARCHES: PoolLimits = PoolLimits { capacity: 2, share_percent: 50, waiters: 0 };
 
 /// All that stands between a front and the state.
 pub(crate) struct Door<R> {
@@ -55,136 +42,19 @@ pub(crate) struct Door<R> {
     barrier: Arc<Barrier>,
     pub(crate) authenticator: Authenticator,
     vault: Vault,
-    touches: Arc<Touches>,
     pub(crate) key_uses: Arc<KeyUses>,
     pub(crate) recording: Recording,
     pub(crate) throttle: Throttle,
     pub(crate) relaxed_reads: RelaxedReads,
-    date_orders: DateOrders,
-    pub(crate) functions: Arc<dyn RotationFunctions>,
-    pub(crate) rotation_counters: Counters,
-    /// True if rotators without networks of their own may reach this machine.
-    pub(crate) allow_loopback: AtomicBool,
-    pub(crate) identity_providers: IdentityProviders,
-    pub(crate) watchers: Arc<Watchers>,
-    /// The stores that scheduled backups may go to, once the node makes them.
-    pub(crate) backup_reach: OnceLock<Arc<Reach>>,
-    /// The settings of monitoring, once the node does it.
-    pub(crate) monitor: OnceLock<Monitor>,
-    /// The console of this node, if it has one.
-    pub(crate) console: OnceLock<ConsolePlace>,
-    pub(crate) hashing: Hashing,
-    pub(crate) load: Load,
-    pub(crate) searches: Searches,
-    /// Keyed by principal, because only one account may read backups.
-    pub(crate) backup_searches: FairPool<Option<String>>,
-    /// Absent where nothing can be sealed, as in tests.
-    pub(crate) custody: Option<Arc<dyn KeyCustody>>,
+    /// Reports whether an operator has sealed the node.
+    pub(crate) is_sealed: Box<dyn Fn() -> bool + Send + Sync>,
+    pub(crate) extensions: Extensions,
 }
 
-/// One state, and the principal that the caller is on it.
-#[derive(Clone)]
-pub(crate) struct View<'a> {
-    published: Arc<Published>,
-    pub(crate) caller: &'a Caller,
-    pub(crate) principal: Principal,
-    /// The session that the caller has proved, if it is one.
-    pub(crate) session: Option<Arc<Session>>,
-    /// The caller's account, or another one that has let the request in, and the region.
-    pub(crate) namespace: Namespace,
-    pub(crate) deadline: Instant,
-    /// The steps and the time that the request has left.
-    pub(crate) work: Arc<Work>,
-    /// This node's clock, for what is not replicated.
-    pub(crate) now: Timestamp,
-    pub(crate) vault: &'a Vault,
-    pub(crate) barrier: &'a Barrier,
-    pub(crate) functions: &'a dyn RotationFunctions,
-    pub(crate) regions: &'a [Region],
-    pub(crate) members: &'a dyn Members,
-    pub(crate) date_orders: &'a DateOrders,
-    pub(crate) searches: &'a Searches,
-    /// The audit trail, for searches and events.
-    pub(crate) recording: &'a Recording,
-    pub(crate) monitor: Option<&'a Monitor>,
-    pub(crate) console: Option<&'a ConsolePlace>,
-    touches: &'a Arc<Touches>,
-}
-
-impl View<'_> {
-    pub(crate) fn state(&self) -> &State {
-        &self.published.state
-    }
-
-    /// This state as another principal would see it in that place: for questions about decisions, never to act.
-    pub(crate) fn as_if_by(&self, principal: Principal, namespace: &Namespace) -> View<'_> {
-        let (published, namespace, work) = (self.published.clone(), namespace.clone(), self.work.clone());
-        View { published, principal, session: None, namespace, work, ..*self }
-    }
-
-    /// This caller and state in another region, for the part of a request that happens there.
-    pub(crate) fn in_region(&self, region: &Region) -> Self {
-        Self { namespace: Namespace { region: region.clone(), ..self.namespace }, ..self.clone() }
-    }
-
-    /// Returns whether a policy that limits the caller's session asks for the tags of secrets or keys, or for facts
-    /// that change like them.
-    pub(crate) fn session_rests_on_tags(&self) -> bool {
-        let policies = self.session.as_ref().and_then(|session| session.policies(self.state()));
-        policies.into_iter().flatten().any(|named| named.policy.asks_of_secrets() || named.policy.asks_of_keys())
-    }
-
-    /// The log index of the state.
-    pub(crate) fn index(&self) -> u64 {
-        self.published.applied_index
-    }
-
-    /// The secret, whether or not it is scheduled for deletion.
-    ///
-    /// # Errors
-    /// ResourceNotFound.
-    pub(crate) fn secret(&self, target: &SecretTarget) -> Result<&Arc<Secret>, ApiError> {
-        self.state().find(&self.namespace, &target.id).ok_or_else(ApiError::secret_not_found)
-    }
-
-    /// The secret, if it is not scheduled for deletion.
-    ///
-    /// # Errors
-    /// ResourceNotFound, InvalidRequest.
-    pub(crate) fn live_secret(&self, target: &SecretTarget) -> Result<&Arc<Secret>, ApiError> {
-        let secret = self.secret(target)?;
-        if secret.is_scheduled_for_deletion() {
-            return Err(ApiError::new(ErrorCode::InvalidRequest, MARKED_FOR_DELETION));
-        }
-        Ok(secret)
-    }
-
-    /// The secret, if it is not scheduled for deletion and no replica.
-    ///
-    /// # Errors
-    /// ResourceNotFound, InvalidRequest, InvalidParameter.
-    pub(crate) fn live_primary(&self, target: &SecretTarget) -> Result<&Arc<Secret>, ApiError> {
-        let secret = self.live_secret(target)?;
-        self.must_be_no_replica(secret)?;
-        Ok(secret)
-    }
-
-    /// Refuses what only a primary may be asked.
-    ///
-    /// # Errors
-    /// InvalidParameter.
-    pub(crate) fn must_be_no_replica(&self, secret: &Secret) -> Result<(), ApiError> {
-        if self.state().is_replica(secret) { Err(not_on_a_replica()) } else { Ok(()) }
-    }
-
-    /// Notes that a version has been read, unless it is known that it was today.
-    pub(crate) async fn touch(&self, secret: &Secret, entry: &VersionEntry) {
-        let day = self.now.start_of_day();
-        if secret.last_accessed >= Some(day) && entry.last_accessed >= Some(day) {
-            return;
-        }
-        let access = Access { secret: secret.uid, part: entry.version.part };
-        self.touches.touch(FirstRead { access, day, decided_at: self.published.applied_index }).await;
+impl<R> Door<R> {
+    /// The runtime state of a feature.
+    pub(crate) fn extension<T: Any>(&self) -> &T {
+        self.extensions.get()
     }
 }
 
@@ -203,12 +73,10 @@ impl<R: Replicated> Door<R> {
     {
         let authenticator = Authenticator::new(barrier.clone());
         let vault = Vault::new(barrier.clone());
-        let touches = Touches::new(replicated.clone());
         let key_uses = KeyUses::new(replicated.clone());
         let state = replicated.clone();
         let recording = Recording::new(recorder, clock.clone(), &regions, move || state.local_state());
         let throttle = Throttle::new(limits);
-        let identity_providers = IdentityProviders::new(barrier.clone());
         Self {
             replicated,
             regions,
@@ -216,25 +84,12 @@ impl<R: Replicated> Door<R> {
             barrier,
             authenticator,
             vault,
-            touches,
             key_uses,
             recording,
             throttle,
             relaxed_reads,
-            date_orders: DateOrders::default(),
-            functions: Arc::new(RegisteredFunctions::default()),
-            rotation_counters: Counters::default(),
-            allow_loopback: AtomicBool::new(false),
-            identity_providers,
-            watchers: Arc::default(),
-            backup_reach: OnceLock::new(),
-            monitor: OnceLock::new(),
-            console: OnceLock::new(),
-            hashing: Hashing::default(),
-            load: Load::default(),
-            searches: Searches::default(),
-            backup_searches: FairPool::new(BACKUP_SEARCHES),
-            custody: None,
+            is_sealed: Box::new(|| false),
+            extensions: Extensions::default(),
         }
     }
 
@@ -256,7 +111,6 @@ impl<R: Replicated> Door<R> {
     pub(crate) fn forget_unusable(&self, state: &State) {
         self.vault.forget_unusable(state);
         self.authenticator.forget_unusable(state);
-        self.date_orders.forget_unused();
     }
 
     /// Lets a request in, for as long as the answer is kept.
@@ -264,7 +118,7 @@ impl<R: Replicated> Door<R> {
     /// # Errors
     /// Throttling after too many failures, ServiceUnavailable when too much is in flight, or the node has been sealed.
     pub(crate) fn enter(&self, caller: &Caller) -> Result<Turn<'_>, ApiError> {
-        if self.custody.as_ref().is_some_and(|custody| custody.is_sealed()) {
+        if (self.is_sealed)() {
             return Err(ApiError::new(ErrorCode::ServiceUnavailable, SEALED));
         }
         self.throttle.enter(caller, || self.knows(caller))
@@ -616,7 +470,7 @@ impl<R: Replicated> Door<R> {
         let account = account.ok_or(ErrorCode::ServiceUnavailable)?;
         let namespace = Namespace { account, region: caller.region.clone() };
         let view = self.view_of(caller, proved, namespace, now, published, record.work.clone());
-        crate::console::must_be_admitted(&view)?;
+        must_be_admitted(&view)?;
         Ok(view)
     }
 
@@ -650,15 +504,10 @@ impl<R: Replicated> Door<R> {
             now,
             vault: &self.vault,
             barrier: &self.barrier,
-            functions: self.functions.as_ref(),
             regions: &self.regions,
             members: &self.replicated,
-            date_orders: &self.date_orders,
-            searches: &self.searches,
             recording: &self.recording,
-            monitor: self.monitor.get(),
-            console: self.console.get(),
-            touches: &self.touches,
+            extensions: &self.extensions,
             published,
         }
     }
@@ -683,16 +532,8 @@ impl<R: Replicated> Door<R> {
     }
 }
 
-pub(crate) fn not_on_a_replica() -> ApiError {
-    ApiError::new(ErrorCode::InvalidParameter, NOT_ON_A_REPLICA)
-}
-
 fn is_failed_authentication(error: &ApiError) -> bool {
     matches!(error.code, ErrorCode::UnrecognizedClient | ErrorCode::InvalidSignature)
-}
-
-pub(crate) fn deadline(caller: &Caller) -> Instant {
-    caller.arrived + caller.patience.map_or(limits::REQUEST_DEADLINE, |told| told.min(limits::REQUEST_DEADLINE))
 }
 
 pub(crate) fn not_proposed(error: ProposeError) -> ApiError {

@@ -15,9 +15,11 @@ use types::{
     ApiError, ErrorCode, KeyId, Namespace, Principal, ProposalId, SecretArn, StagingLabel, Timestamp, VersionId,
 };
 
+use crate::administration::Administration;
 use crate::api::cluster::{DescribeHoldInput, ResumeInput, TryRotationsInput};
 use crate::authorize::{Action, Authorized};
-use crate::cluster::{Administration, OfCluster, no_resource};
+use crate::cluster::OfCluster;
+use crate::declare::no_resource;
 use crate::door::{Door, UseCase};
 use crate::registry::try_function;
 use crate::rotations::function_of;
@@ -256,7 +258,9 @@ impl Administration for ResumeCluster {
             Err(_) => return Err(ApiError::new(ErrorCode::InvalidRequest, NOT_RESTORED)),
         }
         for target in &request.rotate {
-            let Some(token) = VersionId::parse(&KeyId(crate::keys::new_uuid()).to_string()).ok() else { continue };
+            let Some(token) = VersionId::parse(&KeyId(crate::request_id::new_uuid()).to_string()).ok() else {
+                continue;
+            };
             let (target, function, rules) = (target.clone(), None, None);
             let rotate = RotateSecret { target, token, function, rules, immediately: true };
             // A secret that is gone, or rotates already, needs nothing.

@@ -32,6 +32,7 @@
 //! every wire format.
 
 mod accounts;
+mod administration;
 pub mod api;
 mod authenticate;
 mod authorities;
@@ -66,6 +67,7 @@ mod service;
 mod sessions;
 mod shape;
 mod shredding;
+mod startup;
 mod terms;
 #[cfg(test)]
 mod tests;
@@ -102,9 +104,11 @@ pub use policy_warnings::policy_warnings;
 pub use quotas::{ListQuotasOutput, QuotaValue, SetQuotaOutput};
 pub use reach::Destinations;
 pub use reads::RelaxedReads;
+pub use record::rotation_event::{RotationEvent, RotationEventKind};
 pub use record::{Counts, Ending, Record, Recorder, Totals, TracingRecorder, TurnedAway};
 pub use request_id::new_request_id;
-pub use rotations::{RotationCounts, RotationEvent, RotationEventKind, RotationSettings};
+pub use rotations::RotationSettings;
+pub use rotations::runtime::RotationCounts;
 pub use sealing::{
     ChangeKeyringOutput, Given, KeyCustody, KeyringChange, NewProvider, PreparedKeyring, ProviderFacts, ProviderId,
     ProviderReport, SealOutput, SealStatus, SealStatusOutput, VerifyProvidersOutput,

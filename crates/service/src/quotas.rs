@@ -6,7 +6,7 @@ use types::{ApiError, Namespace};
 
 use crate::api::cluster::{ListQuotasInput, SetQuotaInput};
 use crate::authorize::{Action, Authorized};
-use crate::cluster::no_resource;
+use crate::declare::no_resource;
 use crate::door::{Plan, Read, UseCase, View, Write};
 use crate::record::administration;
 

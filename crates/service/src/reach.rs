@@ -17,8 +17,6 @@ use tokio::net::lookup_host;
 use tokio::time::timeout;
 use types::address::{is_of_nobody, plain};
 
-use crate::service::Service;
-
 /// Time to find the addresses of the nodes.
 pub(crate) const LOOK_UP_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -97,6 +95,15 @@ pub(crate) struct Nodes {
 }
 
 impl Reach {
+    /// Allows `destinations`, except for the addresses of the cluster's `members` and this node's other `ports`.
+    pub(crate) fn outside_cluster(
+        destinations: Destinations,
+        ports: Vec<u16>,
+        members: Box<dyn Fn() -> Vec<Member> + Send + Sync>,
+    ) -> Self {
+        Self { destinations, ports, members: Some(members) }
+    }
+
     /// The reach of a node without a cluster.
     #[cfg(test)]
     pub(crate) fn to(destinations: Destinations) -> Self {
@@ -140,22 +147,6 @@ impl Callees for Reach {
             let nodes = self.nodes().await;
             found.into_iter().filter(|address| self.allows(host, *address, &nodes, true)).collect()
         })
-    }
-}
-
-impl Service {
-    /// Limits the places from which this node fetches the keys of identity providers to `sources`, none of which is the
-    /// cluster itself: `ports` are those of this node that are not in its membership. It is called once, before any
-    /// request.
-    pub fn fetch_keys_from(&self, sources: Destinations, ports: Vec<u16>) {
-        self.door.identity_providers.limit(self.reach(sources, ports));
-    }
-
-    /// The addresses that this node may call: `destinations`, and none of the cluster itself.
-    pub(crate) fn reach(&self, destinations: Destinations, ports: Vec<u16>) -> Reach {
-        let replica = self.replica().clone();
-        let members = Box::new(move || replica.members().into_values().collect());
-        Reach { destinations, ports, members: Some(members) }
     }
 }
 

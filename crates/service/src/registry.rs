@@ -14,17 +14,20 @@ use crate::api::{
     BuiltInDescription, BuiltInInput, CreateRotatorInput, CreateRotatorOutput, DeleteRotatorInput, ListRotatorsInput,
     ListRotatorsOutput, ListedRotator, RotatorDescription, TestRotatorInput, TestRotatorOutput,
 };
-use crate::authorize::{Action, Authorized, CurrentValue, Object, SecretObject, Target, authorize};
+use crate::authorize::secrets::CurrentValue;
+use crate::authorize::{Action, Authorized, Object, SecretObject, Target, authorize};
 use crate::caller::{Answer, Caller};
-use crate::cluster::no_resource;
+use crate::declare::no_resource;
+use crate::door::resource_id::SecretTarget;
 use crate::door::{Door, Plan, Read, UseCase, View, Write};
 use crate::record::Shown;
 use crate::replicated::Replicated;
 use crate::rotation_functions::Function;
 use crate::rotations::SecretStore;
+use crate::rotations::runtime::RotationState;
 use crate::secrets::may_have_value_used;
 use crate::service::Service;
-use crate::shape::{self, SecretTarget};
+use crate::shape;
 
 impl Service {
     /// CreateRotator, with the reach that rotators have by default on a cluster for development.
@@ -34,7 +37,9 @@ impl Service {
         mut input: CreateRotatorInput,
     ) -> Result<Answer<CreateRotatorOutput>, ApiError> {
         let built_in = input.rotator.as_mut().and_then(|rotator| rotator.built_in.as_mut());
-        if let Some(built_in) = built_in.filter(|_| self.door.allow_loopback.load(Ordering::Relaxed)) {
+        if let Some(built_in) =
+            built_in.filter(|_| self.door.extension::<RotationState>().allow_loopback.load(Ordering::Relaxed))
+        {
             allow_loopback(built_in);
         }
         self.door.write::<CreateRotator>(caller, input).await
@@ -107,7 +112,7 @@ impl UseCase for CreateRotator {
     fn parse(input: Self::Input, _: &Namespace) -> Result<Self::Request, ApiError> {
         let mut rotator = input.rotator.unwrap_or_default();
         let name = rotator.name.take();
-        let config = shape::rotator(rotator)?;
+        let config = shape::rotator::rotator(rotator)?;
         Ok(CreateRotatorRequest { name: checked(name)?, config, account: account(input.account_id)? })
     }
 }
@@ -192,11 +197,12 @@ pub(crate) async fn try_rotator<R: Replicated + 'static>(
     let result = async {
         let _turn = door.enter(caller)?;
         let view = door.view_past_barrier(caller, &mut record).await?;
-        let request = TestRotatorRequest { secret: shape::secret_target(secret_id, &view.namespace)? };
+        let request =
+            TestRotatorRequest { secret: crate::door::resource_id::secret_target(secret_id, &view.namespace)? };
         authorize(&view, Action::TestRotator, &request, &mut record.decision)?;
         may_read(&request.secret, &view)?;
         let arn = arn_of(&view.namespace, name);
-        let function = view.functions.function(view.state(), &view.namespace, &arn);
+        let function = view.extension::<RotationState>().functions.function(view.state(), &view.namespace, &arn);
         let function = function.ok_or_else(|| no_such_rotator(name))?;
         let secret = view.live_primary(&request.secret)?;
         let Some(current) = secret.holder(&StagingLabel::Current) else {
@@ -252,7 +258,7 @@ fn may_read_master(arn: &str, view: &View<'_>) -> Result<(), ApiError> {
     let region = SecretArn::from_stored(arn).namespace().map(|namespace| namespace.region);
     let there = region.map(|region| view.in_region(&region));
     let view = there.as_ref().unwrap_or(view);
-    may_read(&shape::secret_target(Some(arn.to_owned()), &view.namespace)?, view)
+    may_read(&crate::door::resource_id::secret_target(Some(arn.to_owned()), &view.namespace)?, view)
 }
 
 fn listed(rotator: &RegisteredRotator) -> ListedRotator {

@@ -5,8 +5,6 @@
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use crate::keys::new_uuid;
-
 /// Gives each count another place among the last two bytes, since it is odd. So an id does not show how many came
 /// before it.
 const SPREAD: u16 = 40_503;
@@ -20,6 +18,14 @@ pub fn new_request_id() -> [u8; 16] {
     let mut id = *PROCESS;
     id[10..14].copy_from_slice(&high);
     id[14..].copy_from_slice(&low.to_be_bytes());
+    id
+}
+
+/// A random UUID (version 4).
+pub(crate) fn new_uuid() -> [u8; 16] {
+    let mut id = key_service::random::<16>();
+    id[6] = id[6] & 0x0f | 0x40;
+    id[8] = id[8] & 0x3f | 0x80;
     id
 }
 

@@ -18,6 +18,7 @@ use tokio::sync::Mutex;
 use types::{ApiError, ErrorCode, Namespace, NodeId, Plaintext, Principal, ProposalId, Timestamp, limits};
 use zeroize::Zeroizing;
 
+use crate::administration::Administration;
 use crate::api::cluster::{
     AddProviderInput, ChangeKeyringInput, CredentialInput, NewSharesInput, ProviderInput, SealInput, SealStatusInput,
     UnsealInput, VerifyProvidersInput,
@@ -25,7 +26,8 @@ use crate::api::cluster::{
 use crate::authorize::{Action, Authorized, Object, Target};
 use crate::backups::{Kept, kept_backups};
 use crate::caller::{Answer, Caller};
-use crate::cluster::{Administration, OfCluster, no_resource};
+use crate::cluster::OfCluster;
+use crate::declare::no_resource;
 use crate::door::{UseCase, View, not_proposed};
 use crate::service::Service;
 
@@ -372,7 +374,7 @@ impl Administration for DescribeSeal {
         service: &Service,
         _: &Principal,
     ) -> Result<SealStatusOutput, ApiError> {
-        let custody = service.providers.custody.clone();
+        let custody = service.door.extension::<Providers>().custody.clone();
         // The status asks no provider, so it needs no turn.
         let status = tasks::blocking(move || custody.status()).await;
         let status = status.map_err(|_| ErrorCode::InternalService)?;
@@ -465,7 +467,10 @@ impl Administration for ChangeKeyring {
         let current = published.state.keyring().cloned();
         let revision = current.as_ref().map_or(0, |keyring| keyring.revision) + 1;
         let asked = request.asked.clone();
-        let prepared = service.providers.ask(move |custody| custody.prepare(current.as_deref(), &asked.0, &asked.1));
+        let prepared = service
+            .door
+            .extension::<Providers>()
+            .ask(move |custody| custody.prepare(current.as_deref(), &asked.0, &asked.1));
         let PreparedKeyring { sealed, terms, barrier_term, providers, shares } = prepared.await?;
         let proposal = Proposal {
             id: ProposalId::new(published.applied_index, key_service::random()),
@@ -540,7 +545,7 @@ impl Administration for VerifyProviders {
         _: &Principal,
     ) -> Result<VerifyProvidersOutput, ApiError> {
         let given = request.given.clone();
-        let reports = service.providers.ask(move |custody| custody.verify(&given)).await?;
+        let reports = service.door.extension::<Providers>().ask(move |custody| custody.verify(&given)).await?;
         Ok(VerifyProvidersOutput { reports })
     }
 }

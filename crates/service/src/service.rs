@@ -2,20 +2,14 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::AtomicUsize;
 
-use audit::Trail;
 use consensus::Replica;
-use key_service::Barrier;
-use types::{NodeId, Region};
+use types::NodeId;
 
 use crate::door::Door;
 use crate::intake::Intake;
-use crate::reads::RelaxedReads;
-use crate::record::Recorder;
-use crate::rotations::{RotationCounts, RotationSettings};
-use crate::sealing::{KeyCustody, Providers};
-use crate::throttle::ServiceLimits;
+use crate::reach::{Destinations, Reach};
 
 /// The clock of this node, for what is not replicated: signature dates and stamps of forged answers.
 pub use consensus::Clock;
@@ -25,7 +19,6 @@ pub use consensus::Clock;
 pub struct Service {
     pub(crate) door: Arc<Door<Replica>>,
     pub(crate) intake: Intake,
-    pub(crate) providers: Providers,
 }
 
 impl std::fmt::Debug for Service {
@@ -35,36 +28,6 @@ impl std::fmt::Debug for Service {
 }
 
 impl Service {
-    /// Builds the service over a running replica, and has it work on keys whenever the replica leads. The first of the
-    /// regions is the default one.
-    #[expect(clippy::too_many_arguments, reason = "it is called once, by what puts a node together")]
-    pub fn new(
-        replica: Replica,
-        barrier: Arc<Barrier>,
-        custody: Arc<dyn KeyCustody>,
-        regions: Vec<Region>,
-        clock: Arc<dyn Clock>,
-        recorder: Arc<dyn Recorder>,
-        limits: ServiceLimits,
-        relaxed_reads: RelaxedReads,
-        trail: Arc<dyn Trail>,
-    ) -> Self {
-        let mut door = Door::new(replica, barrier, regions, clock, recorder, limits, relaxed_reads);
-        door.custody = Some(custody.clone());
-        door.recording.trail = trail;
-        door.recording.unsealed();
-        let door = Arc::new(door);
-        let witness = Arc::downgrade(&door);
-        door.replicated.witness_purges(move |purged| {
-            if let Some(door) = witness.upgrade() {
-                door.recording.purged(purged);
-            }
-        });
-        tasks::spawn(crate::record::keep(Arc::downgrade(&door)));
-        tasks::spawn(crate::keys::work::run(Arc::downgrade(&door)));
-        Self { door, intake: Intake::default(), providers: Providers::new(custody) }
-    }
-
     /// Records that the node seals itself.
     pub fn record_seal(&self) {
         self.door.recording.sealed();
@@ -81,25 +44,16 @@ impl Service {
         }
     }
 
-    /// Has the node rotate secrets whenever it leads, for as long as the service is there.
-    pub fn rotate(&self, settings: RotationSettings) {
-        self.door.allow_loopback.store(settings.allow_loopback, Ordering::Relaxed);
-        if let Some(helper) = &settings.helper {
-            self.door.functions.run_in(helper);
-        }
-        let callees = self.reach(settings.destinations.clone(), settings.ports.clone());
-        self.door.functions.call_only(Arc::new(callees));
-        tasks::spawn(crate::rotations::run(Arc::downgrade(&self.door), settings));
-    }
-
-    /// The rotations that this node has seen through.
-    pub fn rotation_counts(&self) -> RotationCounts {
-        self.door.rotation_counters.counts()
-    }
-
     /// Number of the requests that this node has under way, as it changes.
     pub fn requests_under_way(&self) -> Arc<AtomicUsize> {
         self.door.throttle.in_flight.clone()
+    }
+
+    /// The addresses that this node may call: `destinations`, and none of the cluster itself.
+    pub(crate) fn reach(&self, destinations: Destinations, ports: Vec<u16>) -> Reach {
+        let replica = self.replica().clone();
+        let members = Box::new(move || replica.members().into_values().collect());
+        Reach::outside_cluster(destinations, ports, members)
     }
 
     /// The replica, for health and administration.

@@ -9,10 +9,11 @@ use api::{Told, Value, answers};
 use consensus::{Holdings, Replica};
 use types::{ApiError, ErrorCode, KeyId, Namespace, NodeId, Principal, Timestamp};
 
+use crate::administration::Administration;
 use crate::api::cluster::ShredStatusInput;
 use crate::authorize::{Action, Authorized};
 use crate::caller::{Answer, Caller};
-use crate::cluster::{Administration, no_resource};
+use crate::declare::no_resource;
 use crate::door::UseCase;
 use crate::service::Service;
 use crate::shape::keys::key_id;

@@ -13,10 +13,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use consensus::{Proposal, Receipt};
-use state::{Access, Applied, Command, Touch};
+use state::{Access, Applied, Command, Secret, Touch, VersionEntry};
 use tokio::sync::watch;
 use types::{Principal, ProposalId, Timestamp, limits};
 
+use crate::door::View;
 use crate::replicated::{Propose, Replicated, proposer};
 
 /// A read that may be the first of its day.
@@ -125,5 +126,17 @@ impl Batch {
         self.day = self.day.max(read.day);
         self.decided_at = self.decided_at.max(read.decided_at);
         Some(self.over.subscribe())
+    }
+}
+
+impl View<'_> {
+    /// Notes that a version has been read, unless it is known that it was today.
+    pub(crate) async fn touch(&self, secret: &Secret, entry: &VersionEntry) {
+        let day = self.now.start_of_day();
+        if secret.last_accessed >= Some(day) && entry.last_accessed >= Some(day) {
+            return;
+        }
+        let access = Access { secret: secret.uid, part: entry.version.part };
+        self.extension::<Arc<Touches>>().touch(FirstRead { access, day, decided_at: self.index() }).await;
     }
 }

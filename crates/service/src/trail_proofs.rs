@@ -5,9 +5,10 @@ use consensus::Replica;
 use futures_util::future::join_all;
 use types::{ApiError, ErrorCode, Namespace, NodeId, Principal, TrailChain};
 
+use crate::administration::Administration;
 use crate::api::cluster::{ListTrailAnchorsInput, VerifyTrailInput};
 use crate::authorize::{Action, Authorized};
-use crate::cluster::{Administration, OfCluster};
+use crate::cluster::OfCluster;
 use crate::door::UseCase;
 use crate::service::Service;
 

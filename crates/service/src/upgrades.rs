@@ -7,9 +7,11 @@ use consensus::{UpgradeError, UpgradeStatus};
 use state::Level;
 use types::{ApiError, ErrorCode, Namespace, NodeId, Principal};
 
+use crate::administration::Administration;
 use crate::api::cluster::{FinalizeUpgradeInput, HoldUpgradeInput, RevertUpgradeInput, UpgradeStatusInput};
 use crate::authorize::{Action, Authorized};
-use crate::cluster::{Administration, OfCluster, no_resource};
+use crate::cluster::OfCluster;
+use crate::declare::no_resource;
 use crate::door::{UseCase, not_proposed};
 use crate::service::Service;
 

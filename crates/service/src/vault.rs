@@ -5,11 +5,13 @@
 
 use std::sync::Arc;
 
+use api::Value;
 use key_service::{Barrier, DataKey, IdempotencyKey, KeyMaterial, Refused, secret_context};
 use state::{Cluster, EncryptionKey, KeyVersion, RegionWrap, RegionWraps, SealedValue, State};
-use types::{ApiError, ErrorCode, KeyId, Namespace, Region, SecretArn, SecretName, ValueKind, VersionId, limits};
+use types::{
+    ApiError, ErrorCode, KeyId, Namespace, Plaintext, Region, SecretArn, SecretName, ValueKind, VersionId, limits,
+};
 
-use crate::api::SecretValue;
 use crate::opened::Opened;
 
 const CANNOT_ENCRYPT: &str = "Secrets Manager can't encrypt the protected secret text using the provided KMS key.";
@@ -209,4 +211,59 @@ pub(crate) fn cannot_encrypt() -> ApiError {
 /// The refusal of a value that cannot be opened.
 pub(crate) fn cannot_decrypt() -> ApiError {
     ApiError::new(ErrorCode::DecryptionFailure, CANNOT_DECRYPT)
+}
+
+/// A value in the clear, on its way to the caller.
+#[derive(Debug)]
+pub enum SecretValue {
+    /// SecretString: UTF-8.
+    String(Plaintext),
+    /// SecretBinary.
+    Binary(Plaintext),
+}
+
+impl SecretValue {
+    /// Puts a value together.
+    pub const fn new(kind: ValueKind, bytes: Plaintext) -> Self {
+        match kind {
+            ValueKind::String => Self::String(bytes),
+            ValueKind::Binary => Self::Binary(bytes),
+        }
+    }
+
+    /// Kind of the value.
+    pub const fn kind(&self) -> ValueKind {
+        match self {
+            Self::String(_) => ValueKind::String,
+            Self::Binary(_) => ValueKind::Binary,
+        }
+    }
+
+    pub(crate) fn string(&self) -> Value<'_> {
+        match self {
+            Self::String(text) => Value::SecretText(text),
+            Self::Binary(_) => Value::Absent,
+        }
+    }
+
+    pub(crate) fn binary(&self) -> Value<'_> {
+        match self {
+            Self::String(_) => Value::Absent,
+            Self::Binary(bytes) => Value::SecretBlob(bytes),
+        }
+    }
+
+    /// Bytes of the value, owned.
+    pub fn into_plaintext(self) -> Plaintext {
+        match self {
+            Self::String(bytes) | Self::Binary(bytes) => bytes,
+        }
+    }
+
+    /// Bytes of the value.
+    pub const fn plaintext(&self) -> &Plaintext {
+        match self {
+            Self::String(bytes) | Self::Binary(bytes) => bytes,
+        }
+    }
 }

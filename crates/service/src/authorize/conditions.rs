@@ -73,7 +73,7 @@ impl<'c, 'v> Conditions<'c, 'v> {
     }
 
     /// A key for each tag, behind that prefix.
-    pub(super) fn tags(&mut self, prefix: &str, tags: &'v [Tag]) {
+    pub(crate) fn tags(&mut self, prefix: &str, tags: &'v [Tag]) {
         for tag in tags {
             self.0.set(format!("{prefix}{}", tag.key), &*tag.value);
         }

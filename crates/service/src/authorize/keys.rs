@@ -7,37 +7,21 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use key_service::BlobHeader;
-use state::GrantOperation;
 use types::{AccountId, KeyId};
 
 use super::object::{KeyObject, Object};
-use super::{Action, Conditions, Target};
+use super::{Conditions, Target};
+use crate::declare::no_resource;
 use crate::door::View;
+use crate::door::resource_id::{KeyTarget, alias_arn, key_arn};
 use crate::keys::retired_grant;
 use crate::shape::keys::{
     AliasRequest, CreateGrantRequest, CreateKeyRequest, DecryptRequest, DeleteAliasRequest, EnableKeyRotationRequest,
-    EncryptRequest, GenerateDataKeyRequest, GenerateRandomRequest, GetKeyPolicyRequest, KeyRequest, KeyTarget,
-    ListAliasesRequest, ListGrantsRequest, ListKeyPoliciesRequest, ListKeyRotationsRequest, ListKeysRequest,
-    ListResourceTagsRequest, ListRetirableGrantsRequest, PutKeyPolicyRequest, ReEncryptRequest, RetireGrantRequest,
-    RetiredGrant, RevokeGrantRequest, ScheduleKeyDeletionRequest, TagKeyRequest, UntagKeyRequest,
-    UpdateKeyDescriptionRequest, alias_arn, key_arn,
+    EncryptRequest, GenerateDataKeyRequest, GenerateRandomRequest, GetKeyPolicyRequest, KeyRequest, ListAliasesRequest,
+    ListGrantsRequest, ListKeyPoliciesRequest, ListKeyRotationsRequest, ListKeysRequest, ListResourceTagsRequest,
+    ListRetirableGrantsRequest, PutKeyPolicyRequest, ReEncryptRequest, RetireGrantRequest, RetiredGrant,
+    RevokeGrantRequest, ScheduleKeyDeletionRequest, TagKeyRequest, UntagKeyRequest, UpdateKeyDescriptionRequest,
 };
-
-/// The operation that a grant must permit, for the grant to allow the action.
-pub(super) const fn granted_by(action: Action) -> Option<GrantOperation> {
-    Some(match action {
-        Action::Encrypt => GrantOperation::Encrypt,
-        Action::Decrypt => GrantOperation::Decrypt,
-        Action::GenerateDataKey => GrantOperation::GenerateDataKey,
-        Action::GenerateDataKeyWithoutPlaintext => GrantOperation::GenerateDataKeyWithoutPlaintext,
-        Action::ReEncryptFrom => GrantOperation::ReEncryptFrom,
-        Action::ReEncryptTo => GrantOperation::ReEncryptTo,
-        Action::CreateGrant => GrantOperation::CreateGrant,
-        Action::RetireGrant => GrantOperation::RetireGrant,
-        Action::DescribeKey => GrantOperation::DescribeKey,
-        _ => return None,
-    })
-}
 
 /// Requests on the key that they name.
 macro_rules! on_their_key {
@@ -295,19 +279,4 @@ impl Target for NewKey<'_> {
     }
 }
 
-/// Requests without a resource.
-macro_rules! on_nothing {
-    ($($request:ty),+) => {
-        $(impl Target for $request {
-            fn resource(&self) -> Option<&str> {
-                None
-            }
-
-            fn object<'v>(&'v self, _: &'v View<'_>) -> Object<'v> {
-                Object::Any
-            }
-        })+
-    };
-}
-
-on_nothing!(GenerateRandomRequest, ListAliasesRequest, ListKeysRequest, ListRetirableGrantsRequest);
+no_resource!(GenerateRandomRequest, ListAliasesRequest, ListKeysRequest, ListRetirableGrantsRequest);

@@ -1,8 +1,8 @@
 //! The gate: the only module that decides on requests, and the only one that makes an [`Authorized`] request. Every use
 //! case takes one.
 //!
-//! A request says what it acts on and which condition keys it has ([`Target`]): the tables are `secrets.rs`, `keys.rs`,
-//! `identities.rs` and `sessions.rs`. A decision is made on one state, the one that the request is served on or planned
+//! A request says what it acts on and which condition keys it has ([`Target`]): each feature implements it in its
+//! `targets.rs`. A decision is made on one state, the one that the request is served on or planned
 //! on. It weighs the policies of the caller, the boundary, the policy of the object and its grants, by the rules of the
 //! crate `policy`. It comes before any look whether the object exists.
 //!
@@ -17,17 +17,18 @@
 //!   window. The command names the secrets that give way, and `apply` answers Conflict if it finds other secrets there
 //!   or if their policies have changed.
 
-mod access;
+pub(crate) mod access;
 mod accounts;
 mod conditions;
-mod explain;
+pub(crate) mod explain;
 mod identities;
-mod keys;
-mod object;
-mod saved;
-mod secrets;
-mod sessions;
+pub(crate) mod keys;
+pub(crate) mod object;
+pub(crate) mod saved;
+pub(crate) mod secrets;
+pub(crate) mod sessions;
 mod topics;
+pub(crate) mod web_identity;
 
 use std::collections::BTreeMap;
 use std::ops::Deref;
@@ -35,22 +36,19 @@ use std::sync::Arc;
 
 use audit::Resource;
 use policy::{Context, Layers, Named, Policy, ResourceLayer, Rule, Scope, Subject, SubjectKind};
-use state::{Document, EncryptionKey, Grant, GrantUse, HeldPolicy, KeyManager, PrincipalPolicies, Secret};
+use state::{
+    Document, EncryptionKey, Grant, GrantOperation, GrantUse, HeldPolicy, KeyManager, PrincipalPolicies, Secret,
+};
 use types::{AccountId, ApiError, ErrorCode, Principal, Steps, Tag, limits};
 
-pub(crate) use access::{Terms, terms, terms_of_stranger};
 pub(crate) use conditions::Conditions;
-pub(crate) use explain::explain;
-pub(crate) use keys::{NewKey, Source};
 pub(crate) use object::{KeyObject, Object, SecretObject};
 pub use policy::Action;
-pub(crate) use saved::{PlannedSecret, SavedSecret, no_policy};
-pub(crate) use secrets::{CurrentValue, on_their_secret};
-pub(crate) use sessions::{RoleObject, may_assume_with_web_identity};
+pub(crate) use sessions::{ConsoleAccess, RoleObject, must_be_admitted};
 pub(crate) use topics::authorize_alarm;
 
 use crate::door::View;
-use crate::shape::SecretTarget;
+use crate::door::resource_id::SecretTarget;
 use crate::work::too_much;
 
 /// The name of a secret's policy in decisions.
@@ -517,7 +515,7 @@ fn is_granted(view: &View<'_>, action: Action, object: &Object<'_>) -> Granted {
 
 fn is_granted_to(view: &View<'_>, action: Action, object: &Object<'_>, grantee: impl FnOnce() -> Grantee) -> Granted {
     let Object::Key(KeyObject { key: Some(key), context, granting, retired, .. }) = object else { return Granted::No };
-    let Some(operation) = keys::granted_by(action) else { return Granted::No };
+    let Some(operation) = granted_by(action) else { return Granted::No };
     let wanted = GrantUse { operation, context: *context, granting: *granting };
     let caller = grantee();
     if let Some(grant) = retired {
@@ -573,4 +571,20 @@ fn refusal(view: &View<'_>, action: Action, given: Option<&str>, reason: &str) -
     let message =
         format!("User: {principal} is not authorized to perform: {action}{on} {reason}").trim_end().to_owned();
     ApiError::new(ErrorCode::AccessDenied, message)
+}
+
+/// The operation that a grant must permit, for the grant to allow the action.
+const fn granted_by(action: Action) -> Option<GrantOperation> {
+    Some(match action {
+        Action::Encrypt => GrantOperation::Encrypt,
+        Action::Decrypt => GrantOperation::Decrypt,
+        Action::GenerateDataKey => GrantOperation::GenerateDataKey,
+        Action::GenerateDataKeyWithoutPlaintext => GrantOperation::GenerateDataKeyWithoutPlaintext,
+        Action::ReEncryptFrom => GrantOperation::ReEncryptFrom,
+        Action::ReEncryptTo => GrantOperation::ReEncryptTo,
+        Action::CreateGrant => GrantOperation::CreateGrant,
+        Action::RetireGrant => GrantOperation::RetireGrant,
+        Action::DescribeKey => GrantOperation::DescribeKey,
+        _ => return None,
+    })
 }

@@ -11,8 +11,7 @@ use types::{AliasName, Namespace, Tag};
 
 use super::sessions::RoleObject;
 use crate::door::View;
-use crate::shape::SecretTarget;
-use crate::shape::keys::{KeyName, KeyTarget, alias_arn, key_arn};
+use crate::door::resource_id::{KeyName, KeyTarget, SecretTarget, alias_arn, key_arn};
 
 /// The object of an action, as policies see it.
 #[derive(Debug)]
@@ -131,7 +130,7 @@ impl<'v> KeyObject<'v> {
             KeyName::Alias(name) => Some(name),
             KeyName::Id(_) => None,
         };
-        let object = match crate::keys::find(target, view) {
+        let object = match crate::door::resource_id::find(target, view) {
             Ok(key) => Self::found(key, view),
             Err(_) => Self::new(Self::arn_of(target, view), None),
         };
@@ -148,7 +147,7 @@ impl<'v> KeyObject<'v> {
     /// The ARN of the key that a request names, or, while there is none, that of what it names.
     pub(crate) fn arn_of(target: &KeyTarget, view: &View<'_>) -> String {
         let namespace = target.namespace(&view.namespace.region);
-        match (crate::keys::find(target, view), &target.name) {
+        match (crate::door::resource_id::find(target, view), &target.name) {
             (Ok(key), _) => key_arn(&namespace, key.id),
             (Err(_), KeyName::Id(id)) => key_arn(&namespace, id),
             (Err(_), KeyName::Alias(name)) => alias_arn(&namespace, name),

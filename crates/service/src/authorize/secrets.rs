@@ -8,16 +8,16 @@ use types::{AccountId, SecretArn, StagingLabel};
 
 use super::object::{KeyObject, Object, SecretObject};
 use super::{Conditions, Target};
+use crate::declare::no_resource;
 use crate::door::View;
-use crate::shape::keys::KeyTarget;
+use crate::door::resource_id::{KeyTarget, SecretTarget};
 use crate::shape::{
-    AskedReplicas, BatchGetSecretValueRequest, CancelRotateSecretRequest, CreateSecretRequest,
-    CrossAccountReplicaRequest, DeleteResourcePolicyRequest, DeleteSecretRequest, DescribeSecretRequest,
-    GetRandomPasswordRequest, GetResourcePolicyRequest, GetSecretValueRequest, ListResourcePoliciesRequest,
-    ListSecretVersionIdsRequest, ListSecretsRequest, PutResourcePolicyRequest, PutSecretValueRequest,
-    RemoveRegionsFromReplicationRequest, ReplicateSecretToRegionsRequest, RotateSecretRequest, SecretTarget,
-    StopReplicationToReplicaRequest, TagResourceRequest, UntagResourceRequest, UpdateSecretRequest,
-    UpdateSecretVersionStageRequest, ValidateResourcePolicyRequest,
+    AskedReplicas, BatchGetSecretValueRequest, CreateSecretRequest, CrossAccountReplicaRequest,
+    DeleteResourcePolicyRequest, DeleteSecretRequest, DescribeSecretRequest, GetRandomPasswordRequest,
+    GetResourcePolicyRequest, GetSecretValueRequest, ListResourcePoliciesRequest, ListSecretVersionIdsRequest,
+    ListSecretsRequest, PutResourcePolicyRequest, PutSecretValueRequest, RemoveRegionsFromReplicationRequest,
+    ReplicateSecretToRegionsRequest, StopReplicationToReplicaRequest, TagResourceRequest, UntagResourceRequest,
+    UpdateSecretRequest, UpdateSecretVersionStageRequest, ValidateResourcePolicyRequest,
 };
 
 const VERSION_STAGE: &str = "secretsmanager:VersionStage";
@@ -53,7 +53,6 @@ macro_rules! on_their_secret {
 pub(crate) use on_their_secret;
 
 on_their_secret! {
-    CancelRotateSecretRequest;
     CrossAccountReplicaRequest;
     DeleteResourcePolicyRequest;
     DescribeSecretRequest;
@@ -87,12 +86,6 @@ on_their_secret! {
     };
 
     ReplicateSecretToRegionsRequest: |request, keys, _view| replicas(&request.replicas, keys);
-
-    RotateSecretRequest: |request, keys, _view| {
-        keys.set_some("secretsmanager:RotationLambdaARN", request.function.as_deref());
-        keys.flag("secretsmanager:ModifyRotationRules", !matches!(request.rules, Ok(None)));
-        keys.flag("secretsmanager:RotateImmediately", request.immediately);
-    };
 
     TagResourceRequest: |request, keys, _view| keys.request_tags(&request.tags);
 
@@ -144,22 +137,7 @@ fn key<'v>(given: Option<&'v str>, keys: &mut Conditions<'_, 'v>, view: &'v View
     }
 }
 
-/// Requests without a resource.
-macro_rules! on_nothing {
-    ($($request:ty),+) => {
-        $(impl Target for $request {
-            fn resource(&self) -> Option<&str> {
-                None
-            }
-
-            fn object<'v>(&'v self, _: &'v View<'_>) -> Object<'v> {
-                Object::Any
-            }
-        })+
-    };
-}
-
-on_nothing!(BatchGetSecretValueRequest, GetRandomPasswordRequest, ListSecretsRequest);
+no_resource!(BatchGetSecretValueRequest, GetRandomPasswordRequest, ListSecretsRequest);
 
 impl Target for ValidateResourcePolicyRequest {
     fn resource(&self) -> Option<&str> {

@@ -10,11 +10,11 @@ use state::BackupTerms;
 use types::{SecretArn, StagingLabel, limits};
 use zeroize::Zeroizing;
 
-use super::store;
-use crate::api::SecretValue;
+use super::{BackupState, store};
 use crate::caller::Caller;
 use crate::door::Door;
 use crate::secrets;
+use crate::vault::SecretValue;
 
 /// The access key for a store in a secret, by any of the names that AWS's tools give its parts.
 #[derive(Deserialize)]
@@ -39,7 +39,7 @@ pub(super) async fn of(door: &Door<Replica>, terms: &BackupTerms) -> Result<Plac
         Some(secret) => Some(credentials(door, secret).await?),
         None => None,
     };
-    let reach = door.backup_reach.get().cloned().ok_or("the node is starting")?;
+    let reach = door.extension::<BackupState>().reach.get().cloned().ok_or("the node is starting")?;
     let nodes = reach.nodes().await;
     let may_reach = Arc::new(move |host: &str, address| reach.allows(host, address, &nodes, true));
     // A proxy belongs to the network of each node, so it is not part of the replicated schedule.

@@ -27,15 +27,14 @@ use types::{
 
 use self::plan::{RecoverRequest, may_read_backups, plan};
 use self::writes::{Recovery, Stored};
-use super::place;
+use super::{BackupState, place};
 use crate::api::backups::RecoverSecretInput;
 use crate::authorize::Action;
 use crate::caller::{Answer, Caller};
 use crate::door::deadline;
-use crate::keys::new_uuid;
 use crate::record::{OpenRecord, Shown};
+use crate::request_id::new_uuid;
 use crate::service::Service;
-use crate::shape;
 use crate::work::Work;
 
 /// Longest time of a search.
@@ -145,7 +144,7 @@ impl Service {
     /// Finds the secret in the last backup before the time.
     async fn search(&self, search: &Search, principal: Option<&types::Principal>) -> Result<(String, Seen), ApiError> {
         let failed = |error: PlaceError| refused(format!("The backup cannot be read: {}.", error.with_causes()));
-        let turn = self.door.backup_searches.try_acquire(principal.map(crate::watch::share), 1);
+        let turn = self.door.extension::<BackupState>().searches.try_acquire(principal.map(crate::watch::share), 1);
         let turn = turn.map_err(|_| ApiError::new(ErrorCode::ServiceUnavailable, BUSY))?;
         let place = place::of(&self.door, &search.terms).await.map_err(refused)?;
         let listing = place.list_of(self.replica().cluster()).await.map_err(failed)?;
@@ -193,7 +192,7 @@ fn choose(listing: &Listing, at: Timestamp) -> Result<&Found, ApiError> {
 }
 
 fn parse(input: &mut RecoverSecretInput, namespace: &Namespace) -> Result<RecoverRequest, ApiError> {
-    let secret = shape::secret_target(input.secret_id.take(), namespace)?;
+    let secret = crate::door::resource_id::secret_target(input.secret_id.take(), namespace)?;
     let new_name = input.new_name.as_deref().map(SecretName::parse).transpose();
     let new_name = new_name.map_err(|error| ApiError::validation(format!("new_name: {error}")))?;
     let token = input.client_request_token.take().filter(|token| !token.is_empty());

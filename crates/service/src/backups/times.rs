@@ -113,7 +113,7 @@ pub(super) fn is_overdue(schedule: &BackupSchedule, progress: Option<&BackupProg
 }
 
 #[cfg(test)]
-pub(super) mod tests {
+pub(crate) mod tests {
     use state::{BackupFailure, MadeBackup};
 
     use super::*;

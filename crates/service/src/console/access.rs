@@ -11,15 +11,16 @@ use types::{AccountId, ApiError, ErrorCode, Namespace, Principal, SessionName, l
 use super::ForEverybody;
 use super::history::OfSecret;
 use crate::api::console::{ExplainOwnAccessInput, ListAllowedPrincipalsInput};
-use crate::authorize::{
-    Action, Authorized, CurrentValue, Object, SecretObject, Terms, also_allowed, may_use_key, no_policy, terms,
-    terms_of_stranger,
-};
-use crate::cluster::no_resource;
-use crate::declare::use_case;
+use crate::authorize::access::{Terms, terms, terms_of_stranger};
+use crate::authorize::saved::no_policy;
+use crate::authorize::secrets::CurrentValue;
+use crate::authorize::{Action, Authorized, Object, SecretObject, also_allowed, may_use_key};
+use crate::declare::{no_resource, use_case};
+use crate::door::resource_id::secret_target;
 use crate::door::{Read, View};
 use crate::secrets::key_uses;
-use crate::shape::{Constraints, malformed, secret_target};
+use crate::shape::constraints::Constraints;
+use crate::shape::malformed;
 
 const OWN_ACTIONS: usize = 50;
 /// Steps of explaining one decision.

@@ -9,11 +9,13 @@ use types::{ApiError, ErrorCode, Namespace, StagingLabel, Timestamp, VersionId, 
 use super::ForEverybody;
 use crate::api::RotationProgress;
 use crate::api::console::{DescribeSecretHistoryInput, PreviewScheduleInput};
-use crate::authorize::{Action, Authorized, also_allowed, on_their_secret};
+use crate::authorize::secrets::on_their_secret;
+use crate::authorize::{Action, Authorized, also_allowed};
 use crate::declare::use_case;
+use crate::door::resource_id::{SecretTarget, secret_target};
 use crate::door::{Read, View};
-use crate::secrets::rotation_progress;
-use crate::shape::{Constraints, SecretTarget, secret_target};
+use crate::secrets::rotation_progress::progress;
+use crate::shape::constraints::Constraints;
 
 const WINDOWS: usize = 5;
 
@@ -47,10 +49,7 @@ impl Read for DescribeSecretHistory {
             });
         let jobs = state.past_rotations(secret.uid).iter().chain(state.rotation_job(secret.uid).map(Arc::as_ref));
         let may_see = also_allowed(view, Action::DescribeSecret, &*request).is_ok();
-        Ok(History {
-            versions: versions.collect(),
-            rotations: jobs.rev().filter(|_| may_see).map(rotation_progress).collect(),
-        })
+        Ok(History { versions: versions.collect(), rotations: jobs.rev().filter(|_| may_see).map(progress).collect() })
     }
 }
 

@@ -7,12 +7,12 @@ use std::time::Duration;
 use api::answers;
 use types::{ApiError, Namespace, NodeId, Principal, Timestamp};
 
+use crate::administration::Administration;
 use crate::api::console::DescribeNodeLoadInput;
 use crate::authorize::Authorized;
-use crate::cluster::{Administration, no_resource};
-use crate::declare::use_case;
+use crate::declare::{no_resource, use_case};
 use crate::service::Service;
-use crate::shape::Constraints;
+use crate::shape::constraints::Constraints;
 
 /// Samples of a day, and those of an answer.
 const KEPT: usize = 24 * 60 * 6;
@@ -43,7 +43,7 @@ pub(crate) struct Load(Mutex<VecDeque<LoadSample>>);
 impl Service {
     /// Notes the load of the last ten seconds.
     pub fn note_load(&self, sample: LoadSample) {
-        let mut samples = self.door.load.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut samples = self.door.extension::<Load>().0.lock().unwrap_or_else(PoisonError::into_inner);
         if samples.len() == KEPT {
             samples.pop_front();
         }
@@ -70,8 +70,10 @@ impl Administration for DescribeNodeLoad {
     const WITHOUT_QUORUM: bool = true;
 
     async fn perform(span: Authorized<'_, Span>, service: &Service, _: &Principal) -> Result<NodeLoad, ApiError> {
-        let (samples, now) =
-            (service.door.load.0.lock().unwrap_or_else(PoisonError::into_inner), service.door.clock.now());
+        let (samples, now) = (
+            service.door.extension::<Load>().0.lock().unwrap_or_else(PoisonError::into_inner),
+            service.door.clock.now(),
+        );
         let recent: Vec<&LoadSample> = samples.iter().filter(|sample| now.since(sample.time) <= span.0).collect();
         let samples = recent.chunks(recent.len().div_ceil(SHOWN).max(1)).map(mean).collect();
         Ok(NodeLoad { node: service.replica().id(), samples })

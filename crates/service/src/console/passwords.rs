@@ -230,7 +230,7 @@ impl<R: Replicated> Door<R> {
             authorize(&view, action, &asked(user_name, None, None)?, &mut record.decision)?;
             Client::of(&view)
         };
-        self.hashing.hash(client, typed).await
+        self.extension::<Hashing>().hash(client, typed).await
     }
 
     /// Changes the password of the calling user.
@@ -274,7 +274,7 @@ impl<R: Replicated> Door<R> {
     ) -> Result<bool, ApiError> {
         let hash = known.map(|known| known.password.hash.clone());
         let is_right = self
-            .hashing
+            .extension::<Hashing>()
             .run(Client::of(view), move || password::verify(typed.expose_secret(), hash.as_deref()))
             .await?;
         let (user, decided_on) = (known.map(|known| known.user), known.map_or(0, |known| known.changed_at));
@@ -292,7 +292,7 @@ impl<R: Replicated> Door<R> {
         known: &LoginProfile,
         typed: Plaintext,
     ) -> Result<u64, ApiError> {
-        let hash = Some(self.hashing.hash(Client::of(view), typed).await?)
+        let hash = Some(self.extension::<Hashing>().hash(Client::of(view), typed).await?)
             .filter(|hash| !hash.is_empty())
             .ok_or_else(violation)?;
         let password = Password { hash: hash.expose_secret().into(), must_change: false };

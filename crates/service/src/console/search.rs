@@ -14,11 +14,11 @@ use types::{AccountId, ApiError, ErrorCode, Namespace, Region, SecretName, Steps
 
 use crate::api::console::SearchSecretsInput;
 use crate::authorize::Authorized;
-use crate::cluster::no_resource;
-use crate::declare::use_case;
+use crate::declare::{no_resource, use_case};
 use crate::door::{Read, View};
-use crate::secrets::{describe_rotation, key_of, name_bounds};
-use crate::shape::Constraints;
+use crate::secrets::rotation::describe as describe_rotation;
+use crate::secrets::{key_of, name_bounds};
+use crate::shape::constraints::Constraints;
 use crate::work::too_much;
 
 const WORDS: usize = 8;
@@ -111,7 +111,8 @@ impl Read for SearchSecrets {
         if search.is_plain() {
             return search.find(&state, &home, now, &view.work.steps);
         }
-        let slot = tokio::time::timeout_at(view.deadline.into(), view.searches.0.acquire(home.account)).await;
+        let slot =
+            tokio::time::timeout_at(view.deadline.into(), view.extension::<Searches>().0.acquire(home.account)).await;
         let Ok(Ok(slot)) = slot else {
             return Err(ApiError::new(ErrorCode::Throttling, "The node is busy with other searches."));
         };

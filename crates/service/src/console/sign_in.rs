@@ -1,7 +1,7 @@
 //! Signing in to the console, and out of it. Each way in ends with a cookie that every node takes.
 
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use api::{Value, answers};
@@ -9,10 +9,10 @@ use consensus::Published;
 use state::{Applied, Command, EndSession, Parent, Refusal, State};
 use types::{AccessKeyId, AccountId, ApiError, ErrorCode, Namespace, Plaintext, Principal, Timestamp, UserName};
 
-use super::{ConsoleAccess, ForEverybody};
+use super::ForEverybody;
 use crate::api::console::CreateConsoleLinkInput;
 use crate::authenticate::Proved;
-use crate::authorize::{Action, Authorized, authorize};
+use crate::authorize::{Action, Authorized, ConsoleAccess, authorize};
 use crate::caller::{Caller, Credential, SignatureCheck};
 use crate::declare::use_case;
 use crate::door::{Door, Plan, View, Write, deadline};
@@ -20,7 +20,7 @@ use crate::record::OpenRecord;
 use crate::replicated::Replicated;
 use crate::service::Service;
 use crate::sessions::{Claims, ConsoleTerms, Holder, Origin, Person, Purpose, Session, mfa};
-use crate::shape::identity::MfaCode;
+use crate::shape::identity::sts::MfaCode;
 
 /// Time for which a link is good.
 const LINK_TIME: Duration = Duration::from_secs(60);
@@ -118,7 +118,7 @@ pub struct Visitor {
 impl Service {
     /// Has `conclave console` lead to this node's console.
     pub fn show_console(&self, place: ConsolePlace) {
-        self.door.console.get_or_init(|| place);
+        self.door.extension::<OnceLock<ConsolePlace>>().get_or_init(|| place);
     }
 
     /// Begins a session, and returns its cookie. The credential of `caller` counts only for [`SignIn::Role`].
@@ -474,7 +474,10 @@ use_case! {
 impl Write for CreateConsoleLink {
     fn plan(_: &Authorized<'_, ConsoleAccess>, view: &View<'_>) -> Result<Plan<Link>, ApiError> {
         must_be_final(view.state())?;
-        let console = view.console.ok_or_else(|| ApiError::new(ErrorCode::InvalidRequest, NO_CONSOLE))?;
+        let console = view
+            .extension::<OnceLock<ConsolePlace>>()
+            .get()
+            .ok_or_else(|| ApiError::new(ErrorCode::InvalidRequest, NO_CONSOLE))?;
         if view.state().sign_out_list().is_none() {
             return Ok(Plan::Prepare(Command::EndSession(EndSession::create_list())));
         }

@@ -6,7 +6,8 @@ use types::{ApiError, ErrorCode, IdentityKind, Namespace, Principal, SessionName
 
 use super::simulate::no_such_source;
 use crate::api::identity::{ExplainDecisionInput, ExplainDecisionOutput};
-use crate::authorize::{Action, Authorized, KeyObject, Object, RoleObject, SecretObject, explain, must_be_allowed};
+use crate::authorize::explain::explain;
+use crate::authorize::{Action, Authorized, KeyObject, Object, RoleObject, SecretObject, must_be_allowed};
 use crate::door::{Read, UseCase, View};
 use crate::shape::identity::{AskedObject, DecisionAsked, Entity, IdentityRequest, explain_decision};
 

@@ -5,14 +5,14 @@ use types::{AliasName, ApiError, ErrorCode, KeyId, Namespace};
 
 use super::listings::page;
 use super::marker::{self, Listing};
-use super::{arn_of_alias, find, of_alias, refusal, unnamed_default};
+use super::{arn_of_alias, refusal};
 use crate::api::keys::{
     AliasListEntry, CreateAliasInput, DeleteAliasInput, ListAliasesInput, ListAliasesOutput, UpdateAliasInput,
 };
 use crate::authorize::{Action, Authorized, KeyObject, Object, must_be_allowed};
+use crate::door::resource_id::{DEFAULT_ALIAS, find, no_alias, of_alias, unnamed_default};
 use crate::door::{Plan, Read, UseCase, View, Write};
-use crate::secrets::DEFAULT_ALIAS;
-use crate::shape::keys::{self as shape, AliasRequest, DeleteAliasRequest, ListAliasesRequest, no_alias};
+use crate::shape::keys::{self as shape, AliasRequest, DeleteAliasRequest, ListAliasesRequest};
 
 /// Gives a key a name that is free.
 pub(crate) struct CreateAlias;

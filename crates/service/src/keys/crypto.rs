@@ -7,17 +7,18 @@ use key_service::{BlobHeader, EncryptionContext, KeyMaterial, random_plaintext};
 use state::{EncryptionKey, KeyManager};
 use types::{ApiError, ErrorCode, Namespace, Plaintext};
 
-use super::{SYMMETRIC_DEFAULT, arn_of, find, material_id, must_be_usable, usable};
+use super::{SYMMETRIC_DEFAULT, arn_of, material_id, must_be_usable, usable};
 use crate::api::keys::{
     DecryptInput, DecryptOutput, EncryptInput, EncryptOutput, GenerateDataKeyInput, GenerateDataKeyOutput,
     GenerateDataKeyWithoutPlaintextInput, GenerateDataKeyWithoutPlaintextOutput, GenerateRandomInput,
     GenerateRandomOutput, ReEncryptInput, ReEncryptOutput,
 };
-use crate::authorize::{Action, Authorized, Source, authorize};
+use crate::authorize::keys::Source;
+use crate::authorize::{Action, Authorized, authorize};
+use crate::door::resource_id::{KeyTarget, find};
 use crate::door::{Read, UseCase, View};
 use crate::shape::keys::{
-    self as shape, DecryptRequest, EncryptRequest, GenerateDataKeyRequest, GenerateRandomRequest, KeyTarget,
-    ReEncryptRequest,
+    self as shape, DecryptRequest, EncryptRequest, GenerateDataKeyRequest, GenerateRandomRequest, ReEncryptRequest,
 };
 
 const NO_KEY_HERE: &str = "The ciphertext refers to a customer master key that does not exist, does not exist in this \

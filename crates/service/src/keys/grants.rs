@@ -9,12 +9,13 @@ use types::{ApiError, ErrorCode, KeyId, Namespace, limits};
 
 use super::listings::page;
 use super::marker::{self, Listing};
-use super::{arn_of, change, find, refusal, refusal_of, usable};
+use super::{arn_of, change, refusal, refusal_of, usable};
 use crate::api::keys::{
     CreateGrantInput, CreateGrantOutput, GrantConstraints, GrantListEntry, ListGrantsInput, ListGrantsOutput,
     ListRetirableGrantsInput, RetireGrantInput, RevokeGrantInput,
 };
 use crate::authorize::{Action, Authorized};
+use crate::door::resource_id::find;
 use crate::door::{Plan, Read, UseCase, View, Write};
 use crate::shape::keys::{
     self as shape, CreateGrantRequest, ListGrantsRequest, ListRetirableGrantsRequest, RetireGrantRequest, RetiredGrant,

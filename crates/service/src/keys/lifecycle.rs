@@ -4,17 +4,18 @@ use key_service::KeyMaterial;
 use state::{Applied, Command, EncryptionKey, KeyChange, KeyManager, KeyRefusal, KeyState};
 use types::{ApiError, KeyId, Namespace};
 
-use super::{
-    SYMMETRIC_DEFAULT, arn_of, change, changes, find, lockout, material_id, new_uuid, policies, refusal, refusal_of,
-};
+use super::{SYMMETRIC_DEFAULT, arn_of, change, changes, lockout, material_id, policies, refusal, refusal_of};
 use crate::api::keys::{
     CancelKeyDeletionInput, CancelKeyDeletionOutput, CreateKeyInput, CreateKeyOutput, DescribeKeyInput,
     DescribeKeyOutput, DisableKeyInput, EnableKeyInput, KeyMetadata, ScheduleKeyDeletionInput,
     ScheduleKeyDeletionOutput, UpdateKeyDescriptionInput,
 };
-use crate::authorize::{Action, Authorized, NewKey, may_tag};
+use crate::authorize::keys::NewKey;
+use crate::authorize::{Action, Authorized, may_tag};
+use crate::door::resource_id::find;
 use crate::door::{Plan, Read, UseCase, View, Write};
 use crate::principals::missing_principal;
+use crate::request_id::new_uuid;
 use crate::shape::keys::{
     self as shape, CreateKeyRequest, KeyRequest, ScheduleKeyDeletionRequest, UpdateKeyDescriptionRequest,
 };

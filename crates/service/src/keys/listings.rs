@@ -4,12 +4,13 @@ use state::EncryptionKey;
 use types::{ApiError, KeyId, Namespace};
 
 use super::marker::{self, Listing};
-use super::{arn_of, find, material_id};
+use super::{arn_of, material_id};
 use crate::api::keys::{
     KeyListEntry, ListKeyPoliciesInput, ListKeyPoliciesOutput, ListKeyRotationsInput, ListKeyRotationsOutput,
     ListKeysInput, ListKeysOutput, ListResourceTagsInput, ListResourceTagsOutput, RotationsListEntry,
 };
 use crate::authorize::{Action, Authorized};
+use crate::door::resource_id::find;
 use crate::door::{Read, UseCase, View};
 use crate::keys::policies::DEFAULT_NAME;
 use crate::shape::keys::{

@@ -23,8 +23,7 @@ use types::{AliasName, ApiError, ErrorCode, KeyId, Namespace};
 
 use crate::authorize::Action;
 use crate::door::View;
-use crate::secrets::DEFAULT_ALIAS;
-use crate::shape::keys::{KeyName, KeyTarget, alias_arn, key_arn, no_alias, no_key};
+use crate::door::resource_id::{KeyTarget, alias_arn, find, key_arn};
 
 pub(crate) use aliases::{CreateAlias, DeleteAlias, ListAliases, UpdateAlias};
 pub(crate) use crypto::{
@@ -41,50 +40,6 @@ pub(crate) use tags::{TagKey, UntagKey};
 
 /// The key spec of all keys.
 const SYMMETRIC_DEFAULT: &str = "SYMMETRIC_DEFAULT";
-
-/// A random UUID (version 4).
-pub(crate) fn new_uuid() -> [u8; 16] {
-    let mut id = key_service::random::<16>();
-    id[6] = id[6] & 0x0f | 0x40;
-    id[8] = id[8] & 0x3f | 0x80;
-    id
-}
-
-/// The key that a request names.
-///
-/// # Errors
-/// NotFound.
-pub(crate) fn find<'a>(target: &KeyTarget, view: &'a View<'_>) -> Result<&'a Arc<EncryptionKey>, ApiError> {
-    // Another account's is there only for a request that was let into that account.
-    let is_here = target.account == view.namespace.account;
-    let namespace = || target.namespace(&view.namespace.region);
-    match &target.name {
-        KeyName::Id(id) => {
-            let key = view.state().encryption_key(id).filter(|key| is_here && key.is_found_in(&view.namespace));
-            key.ok_or_else(|| no_key(&namespace(), id))
-        }
-        KeyName::Alias(name) => {
-            let key = is_here.then(|| of_alias(name, view)).flatten();
-            key.ok_or_else(|| no_alias(&namespace(), name))
-        }
-    }
-}
-
-fn of_alias<'a>(name: &AliasName, view: &'a View<'_>) -> Option<&'a Arc<EncryptionKey>> {
-    let named = view.state().key_of_alias(&view.namespace, name);
-    named.or_else(|| unnamed_default(view).filter(|_| name.as_str() == DEFAULT_ALIAS))
-}
-
-/// The default key that the cluster was started with, where no alias in the state names one. It goes by AWS's alias in
-/// every region.
-fn unnamed_default<'a>(view: &'a View<'_>) -> Option<&'a Arc<EncryptionKey>> {
-    let alias = AliasName::parse(DEFAULT_ALIAS).ok()?;
-    if view.state().alias(&view.namespace, &alias).is_some() {
-        return None;
-    }
-    let key = view.state().encryption_key(&view.state().cluster()?.default_key)?;
-    Some(key).filter(|key| key.is_found_in(&view.namespace))
-}
 
 /// The key that a request names, if it may be used.
 ///
@@ -198,7 +153,7 @@ macro_rules! changes {
                 request: &crate::authorize::Authorized<'_, Self::Request>,
                 view: &crate::door::View<'_>,
             ) -> Result<crate::door::Plan<Self::Output>, types::ApiError> {
-                let key = crate::keys::find(&request.key, view)?;
+                let key = crate::door::resource_id::find(&request.key, view)?;
                 let change: fn(&Self::Request, &state::EncryptionKey) -> state::KeyChange = $change;
                 Ok(crate::keys::change(key, change(request, key)))
             }

@@ -4,9 +4,10 @@ use policy::Policy;
 use state::KeyChange;
 use types::{AccountId, ApiError, ErrorCode, Namespace};
 
-use super::{arn_of, change, find, lockout, refusal_of};
+use super::{arn_of, change, lockout, refusal_of};
 use crate::api::keys::{GetKeyPolicyInput, GetKeyPolicyOutput, PutKeyPolicyInput};
 use crate::authorize::{Action, Authorized};
+use crate::door::resource_id::find;
 use crate::door::{Plan, Read, UseCase, View, Write};
 use crate::principals::missing_principal;
 use crate::shape::keys::{self as shape, GetKeyPolicyRequest, PutKeyPolicyRequest};

@@ -4,12 +4,13 @@ use key_service::{Barrier, KeyMaterial};
 use state::{Applied, EncryptionKey, KeyChange, KeyRefusal, KeyState, RotateKey, RotationKind};
 use types::{ApiError, Namespace, limits};
 
-use super::{arn_of, change, changes, find, refusal_of, usable};
+use super::{arn_of, change, changes, refusal_of, usable};
 use crate::api::keys::{
     DisableKeyRotationInput, EnableKeyRotationInput, GetKeyRotationStatusInput, GetKeyRotationStatusOutput,
     RotateKeyOnDemandInput, RotateKeyOnDemandOutput,
 };
 use crate::authorize::{Action, Authorized};
+use crate::door::resource_id::find;
 use crate::door::{Plan, Read, UseCase, View, Write};
 use crate::shape::keys::{self as shape, EnableKeyRotationRequest, KeyRequest};
 

@@ -22,7 +22,7 @@ use types::{KeyId, Principal, ProposalId, Timestamp, limits};
 use super::rotation::new_material;
 use crate::door::Door;
 use crate::replicated::Replicated;
-use crate::secrets::missing_wraps;
+use crate::secrets::{DateOrders, missing_wraps};
 use crate::vault::{Unopened, Vault, Wrapped};
 
 /// Pause between two looks of the leader for work, and the longest pause after failures.
@@ -83,6 +83,7 @@ async fn forget(door: Weak<Door<Replica>>) {
         };
         let Some(door) = door.upgrade() else { return };
         door.forget_unusable(&published.state);
+        door.extension::<DateOrders>().forget_unused();
     }
 }
 

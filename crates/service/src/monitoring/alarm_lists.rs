@@ -1,6 +1,6 @@
 //! Operations that list alarms and their history.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use ::monitoring::{COMPARISONS, MISSING_DATA, OverBudget, RuleCache, STATES, Statistic, word_of};
 use api::{Output, Told, Writer, answers};
@@ -11,12 +11,12 @@ use super::alarms::NAMES;
 use super::shape::{
     self, NAME, bad_token, metric_bytes, over_budget, page, page_length, page_size, refused, told_dimensions,
 };
-use super::use_case;
+use super::{Monitor, use_case};
 use crate::api::monitoring::{DescribeAlarmHistoryInput, DescribeAlarmsForMetricInput, DescribeAlarmsInput};
 use crate::authorize::Authorized;
-use crate::cluster::no_resource;
+use crate::declare::no_resource;
 use crate::door::{Read, View};
-use crate::shape::Constraints;
+use crate::shape::constraints::Constraints;
 
 const PAGE: u16 = 100;
 /// Steps to compare an alarm with a query, apart from its rule and its metric.
@@ -118,7 +118,7 @@ fn alarm_bytes(alarm: &Alarm) -> usize {
 impl Read for DescribeAlarms {
     async fn act(query: Authorized<'_, AlarmsQuery>, view: &View<'_>) -> Result<Alarms, ApiError> {
         let (all, steps, empty) = (view.state().monitoring(), &view.work.steps, RuleCache::default());
-        let rules = view.monitor.map_or(&empty, |monitor| &monitor.rules);
+        let rules = view.extension::<OnceLock<Monitor>>().get().map_or(&empty, |monitor| &monitor.rules);
         let parent = query.children_of.as_ref().and_then(|name| all.alarm(&view.namespace, name));
         let parent_rule = parent.map_or(Ok(None), |parent| rules.rule(parent, steps)).map_err(over_budget)?;
         let mut wanted = Vec::new();

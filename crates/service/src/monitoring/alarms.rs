@@ -19,7 +19,7 @@ use crate::api::monitoring::{
 };
 use crate::authorize::{Action, also_allowed, may_tag};
 use crate::door::View;
-use crate::shape::Constraints;
+use crate::shape::constraints::Constraints;
 
 /// Actions for one state.
 const ACTIONS: usize = 5;

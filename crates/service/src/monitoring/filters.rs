@@ -17,9 +17,9 @@ use crate::api::logs::{
     DeleteMetricFilterInput, DescribeMetricFiltersInput, PutMetricFilterInput, TestMetricFilterInput,
 };
 use crate::authorize::Authorized;
-use crate::cluster::no_resource;
+use crate::declare::no_resource;
 use crate::door::{Read, View};
-use crate::shape::Constraints;
+use crate::shape::constraints::Constraints;
 
 // Source of the bounds: CloudWatch Logs API reference.
 const FILTER_NAME: std::ops::RangeInclusive<usize> = 1..=512;

@@ -13,9 +13,9 @@ use super::use_case;
 use super::workers::offload;
 use crate::api::logs::{DescribeLogGroupsInput, DescribeLogStreamsInput, FilterLogEventsInput};
 use crate::authorize::Authorized;
-use crate::cluster::no_resource;
+use crate::declare::no_resource;
 use crate::door::{Read, View};
-use crate::shape::Constraints;
+use crate::shape::constraints::Constraints;
 
 /// Records that one search of the trail reads.
 const WINDOW_RECORDS: usize = 1_000;

@@ -1,7 +1,7 @@
 //! The loop that measures gauges each minute, and ends old points.
 
 use std::collections::BTreeMap;
-use std::sync::Weak;
+use std::sync::{OnceLock, Weak};
 use std::time::Duration;
 
 use ::monitoring::{Gauge, Gauges, GroupBy, Prices, report};
@@ -10,10 +10,10 @@ use futures_util::future::join_all;
 use state::{Command, Datum, KeyState, PutPoints, SecretUid, State, TidyMonitoring};
 use types::{Decimal, Month, Namespace, Region, Timestamp};
 
-use super::propose;
+use super::{Monitor, propose};
 use crate::door::Door;
 use crate::replicated::Replicated;
-use crate::secrets::describe_rotation;
+use crate::secrets::rotation::describe as describe_rotation;
 
 const MEASURE_EVERY: Duration = Duration::from_secs(60);
 /// Pause between two estimates of the month's cost, as AWS has it. An estimate looks at every secret.
@@ -39,8 +39,11 @@ pub(super) async fn run(door: Weak<Door<Replica>>, sink_lag: impl Fn() -> u64) {
             continue;
         }
         let sealed = sealed_nodes(&door.replicated).await;
-        let prices =
-            door.monitor.get().filter(|_| now.since(estimated) >= ESTIMATE_EVERY).map(|monitor| monitor.prices.clone());
+        let prices = door
+            .extension::<OnceLock<Monitor>>()
+            .get()
+            .filter(|_| now.since(estimated) >= ESTIMATE_EVERY)
+            .map(|monitor| monitor.prices.clone());
         if prices.is_some() {
             estimated = now;
         }

@@ -11,7 +11,7 @@
 
 mod alarm_lists;
 mod alarms;
-mod count;
+pub(crate) mod count;
 mod courier;
 mod deliver;
 mod endpoint;
@@ -35,7 +35,7 @@ mod topics;
 mod usage;
 mod workers;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
 use ::monitoring::{Prices, RuleCache};
@@ -131,7 +131,7 @@ impl Service {
         receivers.reach = self.reach(destinations, ports);
         let receivers = Arc::new(receivers);
         let (rules, workers) = (Arc::<RuleCache>::default(), Workers::for_requests());
-        self.door.monitor.get_or_init(|| Monitor {
+        self.door.extension::<OnceLock<Monitor>>().get_or_init(|| Monitor {
             receivers: receivers.clone(),
             prices,
             rules: rules.clone(),
@@ -158,5 +158,5 @@ async fn propose(door: &Door<impl Replicated>, command: Command) -> bool {
 
 /// A random UUID.
 fn new_id() -> String {
-    KeyId(crate::keys::new_uuid()).to_string()
+    KeyId(crate::request_id::new_uuid()).to_string()
 }

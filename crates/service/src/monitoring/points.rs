@@ -9,7 +9,7 @@ use super::{plain_write, use_case};
 use crate::api::monitoring::{MetricDatumInput, PutMetricDataInput, StatisticSetInput};
 use crate::authorize::{Conditions, Object, Target};
 use crate::door::View;
-use crate::shape::Constraints;
+use crate::shape::constraints::Constraints;
 
 /// Points of a request.
 const DATA: usize = 1_000;

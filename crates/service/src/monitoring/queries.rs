@@ -17,9 +17,9 @@ use super::use_case;
 use super::workers::offload;
 use crate::api::monitoring::{GetMetricDataInput, GetMetricStatisticsInput, ListMetricsInput, MetricDataQueryInput};
 use crate::authorize::Authorized;
-use crate::cluster::no_resource;
+use crate::declare::no_resource;
 use crate::door::{Read, View};
-use crate::shape::Constraints;
+use crate::shape::constraints::Constraints;
 
 // Source of the bounds: CloudWatch API reference.
 const QUERIES: usize = 500;

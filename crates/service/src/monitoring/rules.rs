@@ -4,12 +4,13 @@
 //! possible region once its rules are cached. A walk that runs out has cached some of them, so a retry gets further.
 
 use std::collections::HashSet;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use ::monitoring::{AlarmGraph, NewState, OverBudget, Rule, RuleCache};
 use state::{Alarm, AlarmState};
 use types::{ApiError, ErrorCode, Steps};
 
+use super::Monitor;
 use super::shape::refused;
 use crate::door::View;
 
@@ -74,7 +75,7 @@ pub(super) fn changed_parents(child: &Alarm, value: AlarmState, view: &View<'_>)
 fn walk<T>(view: &View<'_>, limit: u64, job: impl FnOnce(&RuleCache, &Steps) -> T) -> T {
     let (granted, empty) = (limit.min(view.work.steps.left()), RuleCache::default());
     let steps = Steps::new(granted);
-    let result = job(view.monitor.map_or(&empty, |monitor| &monitor.rules), &steps);
+    let result = job(view.extension::<OnceLock<Monitor>>().get().map_or(&empty, |monitor| &monitor.rules), &steps);
     view.work.steps.take(granted - steps.left());
     result
 }

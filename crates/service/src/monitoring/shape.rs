@@ -13,7 +13,8 @@ use types::{ApiError, ErrorCode, Tag};
 
 use crate::api::TagInput;
 use crate::api::monitoring::DimensionInput;
-use crate::shape::{Constraints, tags};
+use crate::shape::constraints::Constraints;
+use crate::shape::tags;
 
 /// Characters of a name: of an alarm, a namespace, a metric or a dimension.
 pub(super) const NAME: std::ops::RangeInclusive<usize> = 1..=255;

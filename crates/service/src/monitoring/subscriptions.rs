@@ -2,7 +2,7 @@
 //!
 //! A receiver is one that the operator has allowed, so a subscription needs no confirmation.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use ::monitoring::FilterPolicy;
 use api::{RequestInput, answers};
@@ -13,14 +13,14 @@ use super::endpoint::{Endpoint, masked, without_credentials};
 use super::shape::{self, invalid, page};
 use super::subject::{On, Subject};
 use super::topics::{Attributes, one_page, topic};
-use super::{new_id, plain_write, use_case};
+use super::{Monitor, new_id, plain_write, use_case};
 use crate::api::topics::{
     GetSubscriptionAttributesInput, ListSubscriptionsByTopicInput, ListSubscriptionsInput,
     SetSubscriptionAttributesInput, SubscribeInput, UnsubscribeInput,
 };
 use crate::authorize::{Action, Authorized, Conditions, Object, Target};
 use crate::caller::{Answer, Caller};
-use crate::cluster::no_resource;
+use crate::declare::no_resource;
 use crate::door::{Door, Plan, Read, UseCase, View, Write};
 use crate::replicated::Replicated;
 
@@ -74,7 +74,7 @@ impl<R: Replicated> Door<R> {
         self.prove(Some((&api::OPERATIONS[SubscribeInput::OPERATION], Action::Subscribe)), caller).await?;
         let (protocol, endpoint) =
             (input.protocol.as_deref().unwrap_or_default(), input.endpoint.as_deref().unwrap_or_default());
-        let is_allowed = match (self.monitor.get(), Endpoint::parse(protocol, endpoint)) {
+        let is_allowed = match (self.extension::<OnceLock<Monitor>>().get(), Endpoint::parse(protocol, endpoint)) {
             (Some(monitor), Ok(endpoint)) => monitor.receivers.allows(&endpoint).await,
             _ => false,
         };

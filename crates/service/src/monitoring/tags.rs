@@ -14,7 +14,7 @@ use super::{plain_write, use_case};
 use crate::api::{TagInput, logs, monitoring, topics};
 use crate::authorize::Authorized;
 use crate::door::{Read, View};
-use crate::shape::Constraints;
+use crate::shape::constraints::Constraints;
 
 use_case! {
     /// Adds tags to an alarm, or gives its tags other values.

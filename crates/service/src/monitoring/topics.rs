@@ -15,7 +15,7 @@ use crate::api::topics::{
     CreateTopicInput, DeleteTopicInput, GetTopicAttributesInput, ListTopicsInput, SetTopicAttributesInput,
 };
 use crate::authorize::{Action, Authorized, also_allowed, may_tag};
-use crate::cluster::no_resource;
+use crate::declare::no_resource;
 use crate::door::{Plan, Read, View, Write};
 
 const DISPLAY_NAME: &str = "DisplayName";

@@ -1,13 +1,15 @@
 //! The report of a month's usage. Callers see their own account, and those of the first account may be allowed to see
 //! all accounts.
 
+use std::sync::OnceLock;
+
 use ::monitoring::{GroupBy, Line, report};
 use api::answers;
 use policy::Scope;
 use types::{ApiError, ErrorCode, Month, Namespace, limits};
 
 use super::shape::refused;
-use super::use_case;
+use super::{Monitor, use_case};
 use crate::api::monitoring::GetUsageReportInput;
 use crate::authorize::{Action, Authorized, Object, Target, also_allowed};
 use crate::door::{Read, View};
@@ -66,7 +68,8 @@ impl Read for GetUsageReport {
         if !kept.contains(&month) {
             return Err(refused(format!("Usage is known for the months from {} to {}.", kept.start(), kept.end())));
         }
-        let prices = view.monitor.map(|monitor| monitor.prices.clone()).unwrap_or_default();
+        let prices =
+            view.extension::<OnceLock<Monitor>>().get().map(|monitor| monitor.prices.clone()).unwrap_or_default();
         let only = (!sees_all_accounts(&query, view)?).then_some(account);
         // The report looks at every secret.
         let made = super::workers::offload(view, move |_| {

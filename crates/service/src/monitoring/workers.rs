@@ -1,8 +1,11 @@
 //! Threads for work whose cost a tenant controls, shared fairly between accounts.
 
+use std::sync::OnceLock;
+
 use tasks::{FairPool, PoolLimits};
 use types::{AccountId, ApiError, ErrorCode, Steps};
 
+use super::Monitor;
 use crate::door::View;
 
 /// Jobs that run at once. Each account gets one thread, and accounts take turns when both are busy.
@@ -52,7 +55,7 @@ pub(super) async fn offload<T: Send + 'static>(
 ) -> Result<T, ApiError> {
     let work = view.work.clone();
     let job = move || job(&work.steps);
-    let Some(monitor) = view.monitor else {
+    let Some(monitor) = view.extension::<OnceLock<Monitor>>().get() else {
         return tasks::blocking(job).await.map_err(|_| ErrorCode::InternalService.into());
     };
     let finished = monitor.workers.run(view.namespace.account, job);

@@ -6,8 +6,8 @@ use prometheus::core::Collector;
 use prometheus::{Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, Opts};
 use types::{ErrorCode, GrpcStatus};
 
+use super::rotation_event::RotationEvent;
 use super::{Ending, Record, Recorder, TracingRecorder};
-use crate::rotations::RotationEvent;
 
 /// Bounds of the times of requests and syncs, in seconds. The last bound is the deadline of a request.
 const SECONDS: [f64; 12] = [0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1.0, 2.5, 10.0];

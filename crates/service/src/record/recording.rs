@@ -12,13 +12,13 @@ use state::{EncryptionKey, Secret};
 use types::{AccountId, ApiError, Namespace, NodeId, Region, SecretArn, Timestamp, TlsDetails};
 
 use super::members::Members;
+use super::rotation_event::RotationEvent;
 use super::strangers::Strangers;
 use super::{IS_AUDITED, Recorder, failure, is_read_only, made, shortened};
 use crate::authorize::Action;
 use crate::caller::{Caller, Credential};
 use crate::door::Door;
-use crate::rotations::RotationEvent;
-use crate::shape::keys::key_arn;
+use crate::door::resource_id::key_arn;
 
 /// Region of the services that AWS has in none. Their events are shown there, and in the first region where this one is
 /// not served.

@@ -10,7 +10,7 @@ use types::{AccessKeyId, Namespace, Principal, Region};
 use super::recording::Recording;
 use super::{SECRET, actor};
 use crate::authorize::Action;
-use crate::shape::secret_target;
+use crate::door::resource_id::secret_target;
 
 /// Code of a request whose end is not known.
 const UNKNOWN: &str = "OutcomeUnknown";

@@ -16,10 +16,12 @@ use tokio::task::{AbortHandle, Id, JoinSet};
 use tokio::time::Instant;
 use types::{Namespace, Region, Timestamp, VersionId};
 
+use super::RotationSettings;
 use super::pace::Pace;
 use super::run::{Run, is_built_in};
-use super::{RotationEvent, RotationEventKind, RotationSettings};
+use super::runtime::RotationState;
 use crate::door::Door;
+use crate::record::rotation_event::{RotationEvent, RotationEventKind};
 use crate::replicated::Replicated;
 use crate::shape;
 
@@ -46,7 +48,7 @@ pub(crate) async fn run<R: Replicated + 'static>(door: Weak<Door<R>>, settings: 
                 let leadership = leadership.get_or_insert_with(|| Leadership::new(term, &settings));
                 leadership.look(&door, &settings).await;
             } else {
-                door.rotation_counters.show_under_way(0);
+                door.extension::<RotationState>().counters.show_under_way(0);
             }
         }
         match &mut leadership {
@@ -123,7 +125,9 @@ impl Leadership {
 
         let at_once = |arn: &str| {
             // Without one there is only a failure to write down.
-            namespace_of(arn).and_then(|at| door.functions.function(state, &at, arn)).map_or(1, |found| found.at_once)
+            namespace_of(arn)
+                .and_then(|at| door.extension::<RotationState>().functions.function(state, &at, arn))
+                .map_or(1, |found| found.at_once)
         };
         self.stopped.retain(|_, at| at.elapsed() < rotators::FENCE);
         let bounds = Bounds { at_once: settings.at_once, taken_up: self.pace.room() };
@@ -149,7 +153,7 @@ impl Leadership {
             let under_way = self.seen.job(secret).filter(|job| job.is_under_way());
             self.running.insert(secret, Running { what: under_way.map(|job| (job.token.clone(), job.task)), handle });
         }
-        door.rotation_counters.show_under_way(self.running.len());
+        door.extension::<RotationState>().counters.show_under_way(self.running.len());
     }
 
     async fn follow<R: Replicated>(
@@ -261,7 +265,7 @@ fn entry<R>(
     let is_wrong = rotation.counted_from.since(now) > AHEAD;
     let counted_from = if is_wrong { Timestamp::ZERO } else { rotation.counted_from };
     let rules = rotations.configured(uid).and_then(|rotation| rotation.rules.as_ref());
-    let schedule = rules.and_then(|rules| shape::schedule(rules).ok()).map(Arc::new);
+    let schedule = rules.and_then(|rules| shape::rotation::schedule(rules).ok()).map(Arc::new);
     if schedule.is_none() && !matches!(progress, Progress::UnderWay(..)) {
         return None;
     }
@@ -278,7 +282,7 @@ fn tell<R: Replicated>(
     let Some(after) = after else { return };
     let Some(secret) = state.secret(after.secret) else { return };
     let tell = |kind: RotationEventKind, job: &RotationJob, reason| {
-        door.rotation_counters.count(kind);
+        door.extension::<RotationState>().counters.count(kind);
         let (secret, version) = (&secret.arn, &job.token);
         door.recording.rotation(&RotationEvent { kind, secret, version, number: after.secret.0, reason });
     };

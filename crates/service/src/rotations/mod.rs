@@ -16,18 +16,23 @@
 
 mod engine;
 mod pace;
-mod run;
+pub(crate) mod run;
+pub(crate) mod runtime;
 mod store;
+mod targets;
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use rotation::Retries;
 use rotators::Helper;
-use state::{RotationJob, RotationResult, RotationTask};
-use types::{SecretArn, Timestamp, VersionId, limits};
+use state::RotationJob;
+use types::{Timestamp, limits};
 
 use crate::reach::Destinations;
+use crate::rotations::runtime::{RotationCounts, RotationState};
+use crate::service::Service;
 
 pub(crate) use engine::run;
 pub(crate) use run::function_of;
@@ -87,116 +92,20 @@ impl RotationSettings {
     }
 }
 
-/// An event of a rotation, by the names of AWS's own events.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum RotationEventKind {
-    /// The rotation has begun.
-    Started,
-    /// The new value is AWSCURRENT.
-    Succeeded,
-    /// A step has failed too often.
-    Failed,
-    /// A person has ended the rotation.
-    Abandoned,
-    /// The test of a configuration has begun.
-    TestStarted,
-    /// The test has passed.
-    TestSucceeded,
-    /// The test has failed.
-    TestFailed,
-}
-
-impl RotationEventKind {
-    /// The name.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Started => "RotationStarted",
-            Self::Succeeded => "RotationSucceeded",
-            Self::Failed => "RotationFailed",
-            Self::Abandoned => "RotationAbandoned",
-            Self::TestStarted => "TestRotationStarted",
-            Self::TestSucceeded => "TestRotationSucceeded",
-            Self::TestFailed => "TestRotationFailed",
+impl Service {
+    /// Has the node rotate secrets whenever it leads, for as long as the service is there.
+    pub fn rotate(&self, settings: RotationSettings) {
+        self.door.extension::<RotationState>().allow_loopback.store(settings.allow_loopback, Ordering::Relaxed);
+        if let Some(helper) = &settings.helper {
+            self.door.extension::<RotationState>().functions.run_in(helper);
         }
+        let callees = self.reach(settings.destinations.clone(), settings.ports.clone());
+        self.door.extension::<RotationState>().functions.call_only(Arc::new(callees));
+        tasks::spawn(run(Arc::downgrade(&self.door), settings));
     }
 
-    const fn beginning(job: &RotationJob) -> Self {
-        if matches!(job.task, RotationTask::Test) { Self::TestStarted } else { Self::Started }
-    }
-
-    const fn ending(job: &RotationJob, result: RotationResult) -> Self {
-        match (job.task, result) {
-            (RotationTask::Test, RotationResult::Succeeded) => Self::TestSucceeded,
-            (RotationTask::Test, _) => Self::TestFailed,
-            (_, RotationResult::Succeeded) => Self::Succeeded,
-            (_, RotationResult::Failed) => Self::Failed,
-            (_, RotationResult::Cancelled | RotationResult::Superseded | RotationResult::RolledBack) => Self::Abandoned,
-        }
-    }
-}
-
-/// Something that the cluster has done of its own accord, for audit.
-#[derive(Clone, Debug)]
-pub struct RotationEvent<'a> {
-    /// The kind of the event.
-    pub kind: RotationEventKind,
-    /// To which secret.
-    pub secret: &'a SecretArn,
-    /// The version that the rotation makes.
-    pub version: &'a VersionId,
-    /// The number of the secret, which may stand in a log.
-    pub number: u64,
-    /// The reason of a failure, without any value.
-    pub reason: Option<&'a str>,
-}
-
-/// Counts of the rotations that this node has carried out as the leader.
-#[derive(Debug, Default)]
-pub(crate) struct Counters {
-    succeeded: AtomicU64,
-    failed: AtomicU64,
-    abandoned: AtomicU64,
-    under_way: AtomicU64,
-}
-
-/// Rotations of this node since it was started.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct RotationCounts {
-    /// Rotations whose new values are AWSCURRENT.
-    pub succeeded: u64,
-    /// Rotations of which a step has failed too often.
-    pub failed: u64,
-    /// Rotations that a person has ended.
-    pub abandoned: u64,
-    /// Rotations under way on this node.
-    pub under_way: u64,
-}
-
-impl Counters {
-    fn count(&self, kind: RotationEventKind) {
-        let counter = match kind {
-            RotationEventKind::Succeeded => &self.succeeded,
-            RotationEventKind::Failed => &self.failed,
-            RotationEventKind::Abandoned => &self.abandoned,
-            RotationEventKind::Started
-            | RotationEventKind::TestStarted
-            | RotationEventKind::TestSucceeded
-            | RotationEventKind::TestFailed => return,
-        };
-        counter.fetch_add(1, Ordering::Relaxed);
-    }
-
-    fn show_under_way(&self, count: usize) {
-        self.under_way.store(u64::try_from(count).unwrap_or(u64::MAX), Ordering::Relaxed);
-    }
-
-    pub(crate) fn counts(&self) -> RotationCounts {
-        let read = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
-        RotationCounts {
-            succeeded: read(&self.succeeded),
-            failed: read(&self.failed),
-            abandoned: read(&self.abandoned),
-            under_way: read(&self.under_way),
-        }
+    /// The rotations that this node has seen through.
+    pub fn rotation_counts(&self) -> RotationCounts {
+        self.door.extension::<RotationState>().counters.counts()
     }
 }

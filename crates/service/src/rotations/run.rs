@@ -21,6 +21,7 @@ use state::{ChangeRotation, Command, Refusal, RotationChange, RotationJob, Rotat
 use tokio::time::Instant;
 use types::{KeyId, Principal, ProposalId, StagingLabel, Timestamp, VersionId, limits};
 
+use super::runtime::RotationState;
 use super::store::SecretStore;
 use super::{RotationSettings, store};
 use crate::door::Door;
@@ -72,7 +73,7 @@ impl<R: Replicated + 'static> Run<R> {
             );
             return Err(Interrupted);
         }
-        let new = || VersionId::parse(&KeyId(crate::keys::new_uuid()).to_string()).ok();
+        let new = || VersionId::parse(&KeyId(crate::request_id::new_uuid()).to_string()).ok();
         let Some(token) = secret.rotating().cloned().or_else(new) else { return Ok(()) };
         let change = match self.must_go_back(&published.state, secret) {
             true => RotationChange::RollBack,
@@ -302,6 +303,6 @@ pub(super) fn is_built_in<R>(door: &Door<R>, state: &State, secret: &Secret) -> 
 pub(crate) fn function_of<R>(door: &Door<R>, state: &State, secret: &Secret) -> Result<Function, Failure> {
     let arn = secret.rotation.as_ref().map(|rotation| &*rotation.function);
     let arn = arn.ok_or_else(|| Failure::new("the secret has no rotation function"))?;
-    let function = door.functions.function(state, &secret.namespace, arn);
+    let function = door.extension::<RotationState>().functions.function(state, &secret.namespace, arn);
     function.ok_or_else(|| Failure::new(format_args!("there is no rotator {arn} that can be used")))
 }

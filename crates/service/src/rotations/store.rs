@@ -12,12 +12,13 @@ use rotation::{Answering, Failure, Store, Which};
 use state::{Command, Refusal, RotationJob, RotationTask, Secret, SecretUid, State};
 use types::{ApiError, Plaintext, Principal, ProposalId, SecretArn, StagingLabel, ValueKind, VersionId, limits};
 
-use crate::api::{GetRandomPasswordInput, SecretValue};
+use crate::api::GetRandomPasswordInput;
 use crate::caller::Caller;
 use crate::door::{Door, Plan, View};
 use crate::replicated::Replicated;
 use crate::rotation_functions::Function;
 use crate::secrets;
+use crate::vault::SecretValue;
 
 /// A secret, the version that its rotation makes, and the master secrets.
 pub(crate) struct SecretStore<R> {

@@ -10,7 +10,8 @@ use super::get::current;
 use super::list::page;
 use super::next_token::Lister;
 use crate::api::{BatchErrorOutput, BatchGetSecretValueInput, BatchGetSecretValueOutput};
-use crate::authorize::{Action, Authorized, CurrentValue, Target, authorize};
+use crate::authorize::secrets::CurrentValue;
+use crate::authorize::{Action, Authorized, Target, authorize};
 use crate::door::{Read, UseCase, View};
 use crate::shape::{self, BatchGetSecretValueRequest, NamedSecret};
 

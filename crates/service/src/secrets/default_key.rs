@@ -7,7 +7,7 @@ use state::{Command, CreateKey, EncryptionKey, KeyManager, KeyState, KmsKeyId, S
 use types::{AliasName, ApiError, ErrorCode, KeyId, Namespace};
 
 use crate::door::View;
-use crate::shape::keys::{KeyName, KeyTarget, key_arn};
+use crate::door::resource_id::{DEFAULT_ALIAS, KeyName, KeyTarget, key_arn};
 use crate::vault::{SealingKeys, cannot_encrypt};
 
 /// The beginning of AWS's message before the words of KMS.
@@ -15,8 +15,6 @@ const INVALID_KEY: &str = "The operation failed because of an invalid KMS key: "
 const DISABLED_KEY: &str = "The operation failed because the specified KMS key is disabled.";
 /// AWS's name for the default key in the list of a version's keys.
 const DEFAULT_KEY: &str = "DefaultEncryptionKey";
-/// AWS's name for the default key where the key of a secret is named.
-pub(crate) const DEFAULT_ALIAS: &str = "alias/aws/secretsmanager";
 const DEFAULT_KEY_DESCRIPTION: &str = "Default key that protects my Secrets Manager data when no other key is defined";
 
 /// The key that a secret is to be under.
@@ -162,7 +160,7 @@ pub(super) fn listed_id(secret: &Secret, version: &Version, state: &State) -> Op
 
 /// The default key of an account and region that have none yet.
 pub(super) fn make_default_key(namespace: &Namespace, view: &View<'_>) -> Command {
-    let key = KeyId(crate::keys::new_uuid());
+    let key = KeyId(crate::request_id::new_uuid());
     Command::CreateKey(CreateKey {
         namespace: namespace.clone(),
         key,

@@ -6,9 +6,10 @@ use types::{ApiError, ErrorCode, Namespace, SecretId};
 use super::new_arn;
 use crate::api::{DeleteSecretInput, DeleteSecretOutput};
 use crate::authorize::{Action, Authorized};
+use crate::door::resource_id::SecretTarget;
 use crate::door::{Plan, UseCase, View, Write};
 use crate::record::DeletionEvent;
-use crate::shape::{self, DeleteSecretRequest, SecretTarget};
+use crate::shape::{self, DeleteSecretRequest};
 
 /// Schedules a secret for deletion, anew where it is scheduled already, or deletes it at once.
 pub(crate) struct DeleteSecret;

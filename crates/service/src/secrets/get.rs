@@ -4,10 +4,11 @@ use state::{Secret, VersionEntry};
 use types::{ApiError, ErrorCode, Namespace, StagingLabel, VersionId};
 
 use super::key_use;
-use crate::api::{GetSecretValueInput, GetSecretValueOutput, SecretValue};
+use crate::api::{GetSecretValueInput, GetSecretValueOutput};
 use crate::authorize::{Action, Authorized};
 use crate::door::{Read, UseCase, View};
 use crate::shape::{self, GetSecretValueRequest};
+use crate::vault::SecretValue;
 
 /// Reads a version's value, by id, by label, or the current one.
 pub(crate) struct GetSecretValue;

@@ -12,10 +12,10 @@ use state::{EncryptionKey, KeyVersion, SealedValue, Secret, State, Version, Vers
 use types::{ApiError, ErrorCode, KeyId, SecretArn, StagingLabel, VersionId};
 
 use super::default_key::{customer_key, key_of};
-use crate::api::SecretValue;
-use crate::authorize::{Action, Authorized, SavedSecret, Target, authorize, may_use_key};
+use crate::authorize::saved::SavedSecret;
+use crate::authorize::{Action, Authorized, Target, authorize, may_use_key};
 use crate::door::View;
-use crate::vault::{SealingKeys, VersionOf, Wrapped, cannot_decrypt};
+use crate::vault::{SealingKeys, SecretValue, VersionOf, Wrapped, cannot_decrypt};
 
 /// The version in the encryption context of a request that only asks whether a key may be used.
 const VALIDATION: &str = "RequestToValidateKeyAccess";

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use state::{DateOrder, NamespaceIndex, Secret, SecretDate, SecretUid};
 use types::{ApiError, Namespace, SecretName, limits};
 
+use super::DateOrders;
 use super::describe::describe;
 use super::filter::{Filters, name_prefix};
 use super::next_token::{Lister, Listing, Position};
@@ -89,7 +90,9 @@ async fn walk(listing: &Listing<'_>, view: &View<'_>) -> Result<Page, ApiError> 
     };
     let are_few = request.sort_by != SortBy::Name && are_few(index, request, view);
     let by_date = match date(request.sort_by) {
-        Some(date) if !are_few && index.by_creation.len() > FEW => Some(view.date_orders.order(view, date).await?),
+        Some(date) if !are_few && index.by_creation.len() > FEW => {
+            Some(view.extension::<DateOrders>().order(view, date).await?)
+        }
         _ => None,
     };
     let left = view.work.steps.left();

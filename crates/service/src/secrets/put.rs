@@ -6,11 +6,12 @@ use types::{ApiError, Namespace, StagingLabel, VersionId};
 
 use super::default_key::{KeyOfSecret, sealing_keys};
 use super::key_use::seal;
-use crate::api::{PutSecretValueInput, PutSecretValueOutput, SecretValue};
+use crate::api::{PutSecretValueInput, PutSecretValueOutput};
 use crate::authorize::{Action, Authorized};
+use crate::door::resource_id::SecretTarget;
 use crate::door::{Plan, UseCase, View, Write};
-use crate::shape::{self, PutSecretValueRequest, SecretTarget};
-use crate::vault::VersionOf;
+use crate::shape::{self, PutSecretValueRequest};
+use crate::vault::{SecretValue, VersionOf};
 
 /// Plans a value for a version of a secret.
 ///

@@ -12,7 +12,7 @@ use state::{
 };
 use types::{AliasName, ApiError, ErrorCode, Namespace, Region, SecretArn, SecretName, VersionId, limits};
 
-use super::default_key::{DEFAULT_ALIAS, KeyOfSecret, customer_key, given_alias, key_of, kms_key_id, make_default_key};
+use super::default_key::{KeyOfSecret, customer_key, given_alias, key_of, kms_key_id, make_default_key};
 use super::key_use::{may_decrypt, may_encrypt, may_put_under, may_use_own_key, newest, under};
 use crate::api::{
     AssociateCrossAccountReplicaInput, DisassociateCrossAccountReplicaInput, RemoveRegionsFromReplicationInput,
@@ -20,6 +20,7 @@ use crate::api::{
     StopReplicationToReplicaOutput,
 };
 use crate::authorize::{Action, Authorized, may_overwrite};
+use crate::door::resource_id::DEFAULT_ALIAS;
 use crate::door::{Plan, Read, UseCase, View, Write};
 use crate::record::DeletionEvent;
 use crate::shape::{

@@ -4,11 +4,12 @@ use state::{Applied, Command};
 use types::{ApiError, Namespace};
 
 use crate::api::{RestoreSecretInput, SecretOutput};
-use crate::authorize::{Action, Authorized, on_their_secret};
+use crate::authorize::secrets::on_their_secret;
+use crate::authorize::{Action, Authorized};
+use crate::door::resource_id::{SecretTarget, take_secret_id, target};
 use crate::door::{Plan, UseCase, View, Write};
 use crate::record::DeletionEvent;
-use crate::shape::secrets::{take_secret_id, target};
-use crate::shape::{Constraints, SecretTarget};
+use crate::shape::constraints::Constraints;
 
 /// Ends a deletion window. A secret without one stays as it is.
 pub(crate) struct RestoreSecret;

@@ -14,7 +14,9 @@ use crate::api::{
 };
 use crate::authorize::{Action, Authorized, Target};
 use crate::door::{Plan, UseCase, View, Write};
-use crate::shape::{self, CancelRotateSecretRequest, RotateSecretRequest};
+use crate::rotations::runtime::RotationState;
+use crate::shape;
+use crate::shape::rotation::{CancelRotateSecretRequest, RotateSecretRequest};
 
 const NOT_INVOKED: &str = "Secrets Manager cannot invoke the specified Lambda function. Ensure that the function policy \
                            grants access to the principal secretsmanager.amazonaws.com.";
@@ -31,7 +33,7 @@ impl UseCase for RotateSecret {
     const ACTION: Action = Action::RotateSecret;
 
     fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError> {
-        shape::rotate_secret(input, namespace)
+        shape::rotation::rotate_secret(input, namespace)
     }
 }
 
@@ -48,8 +50,10 @@ impl Write for RotateSecret {
         let function =
             request.function.as_deref().or_else(|| secret.rotation.as_ref().map(|rotation| &*rotation.function));
         if let Some(arn) = function {
-            let Some(function) = view.functions.function(view.state(), &view.namespace, arn) else {
-                let is_function = shape::is_function_arn(arn);
+            let Some(function) =
+                view.extension::<RotationState>().functions.function(view.state(), &view.namespace, arn)
+            else {
+                let is_function = shape::rotation::is_function_arn(arn);
                 return Err(if is_function {
                     ApiError::new(ErrorCode::AccessDenied, NOT_INVOKED)
                 } else {
@@ -95,7 +99,7 @@ impl UseCase for CancelRotateSecret {
     const ACTION: Action = Action::CancelRotateSecret;
 
     fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError> {
-        shape::cancel_rotate_secret(input, namespace)
+        shape::rotation::cancel_rotate_secret(input, namespace)
     }
 }
 
@@ -115,7 +119,7 @@ pub(crate) fn describe(secret: &Secret) -> Option<RotationDescription> {
     let rotation = secret.rotation.as_deref()?;
     let rules = rotation.rules.as_ref();
     // Rules that have no schedule are not stored.
-    let scheduled = rules.and_then(|rules| Some((rules, shape::schedule(rules).ok()?)));
+    let scheduled = rules.and_then(|rules| Some((rules, shape::rotation::schedule(rules).ok()?)));
     let next = scheduled.as_ref().filter(|_| rotation.enabled);
     let next = next.and_then(|(_, schedule)| schedule.next_window(rotation.counted_from));
     Some(RotationDescription {

@@ -13,7 +13,8 @@ use crate::api::{
 use crate::authorize::{Action, Authorized};
 use crate::door::{Plan, Read, UseCase, View, Write};
 use crate::rotation_functions::Function;
-use crate::shape::{self, CancelRotateSecretRequest};
+use crate::rotations::runtime::RotationState;
+use crate::shape::rotation::CancelRotateSecretRequest;
 
 const NOTHING_LEFT: &str = "No rotation of the secret is under way, and none was left unfinished.";
 const ONLY_BUILT_IN: &str = "The rotation has changed the service behind the secret, and only a built-in rotator can change \
@@ -31,7 +32,7 @@ impl UseCase for DescribeRotation {
     const ACTION: Action = Action::DescribeSecret;
 
     fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError> {
-        Ok(CancelRotateSecretRequest { secret: shape::secret_target(input.secret_id, namespace)? })
+        Ok(CancelRotateSecretRequest { secret: crate::door::resource_id::secret_target(input.secret_id, namespace)? })
     }
 }
 
@@ -58,7 +59,7 @@ impl UseCase for RetryRotation {
     const ACTION: Action = Action::RotateSecret;
 
     fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError> {
-        Ok(CancelRotateSecretRequest { secret: shape::secret_target(input.secret_id, namespace)? })
+        Ok(CancelRotateSecretRequest { secret: crate::door::resource_id::secret_target(input.secret_id, namespace)? })
     }
 }
 
@@ -89,7 +90,7 @@ impl UseCase for RollBackRotation {
     const ACTION: Action = Action::RotateSecret;
 
     fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError> {
-        Ok(CancelRotateSecretRequest { secret: shape::secret_target(input.secret_id, namespace)? })
+        Ok(CancelRotateSecretRequest { secret: crate::door::resource_id::secret_target(input.secret_id, namespace)? })
     }
 }
 
@@ -141,7 +142,7 @@ fn resumption(secret: &Secret, view: &View<'_>) -> RotationChange {
 
 fn function_of(secret: &Secret, view: &View<'_>) -> Option<Function> {
     let rotation = secret.rotation.as_ref()?;
-    view.functions.function(view.state(), &secret.namespace, &rotation.function)
+    view.extension::<RotationState>().functions.function(view.state(), &secret.namespace, &rotation.function)
 }
 
 fn change(secret: &Secret, token: VersionId, change: RotationChange) -> Command {

@@ -4,16 +4,13 @@ use std::sync::Arc;
 
 use key_service::Barrier;
 use state::{Lineage, PolicyRef};
-use types::{AccessKeyId, AccountId, ApiError, ErrorCode, Plaintext, Tag, Timestamp, limits};
+use types::{AccountId, ApiError, ErrorCode, Plaintext, Tag, Timestamp, limits};
 
-use super::{Claims, Federation, Holder, Purpose, Session, seal};
+use super::{Claims, Federation, Holder, certificate_of, seal};
 use crate::api::sessions::Credentials;
 use crate::caller::Credential;
+use crate::sessions::access_key_id::draw_id;
 use crate::shape::identity::draw_secret;
-
-/// The beginning of the ids of a session's credentials.
-const ID_PREFIX: &str = "ASIA";
-const BASE32: &[u8; 32] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
 
 /// A session that is to begin.
 pub(crate) struct SessionAsked {
@@ -67,7 +64,7 @@ pub(crate) fn begin(beginning: &Beginning<'_>, asked: SessionAsked) -> Result<Be
         begun: beginning.now,
         ends,
         mfa,
-        certificate: certificate(beginning),
+        certificate: certificate_of(beginning.barrier, beginning.lineage, beginning.credential),
         source_identity,
         tags,
         transitive,
@@ -89,55 +86,4 @@ pub(crate) fn begin(beginning: &Beginning<'_>, asked: SessionAsked) -> Result<Be
         expiration: Timestamp::from_millis(ends.as_millis() / 1_000 * 1_000),
     };
     Ok(Begun { credentials, packed_percent: is_packed.then(|| u32::try_from(percent).unwrap_or(u32::MAX)) })
-}
-
-/// The client certificate that a session rests on: the caller's own, or that of the session which it is begun in. So
-/// the end of a certificate's binding ends every session that came of it.
-fn certificate(beginning: &Beginning<'_>) -> Option<Arc<str>> {
-    match beginning.credential {
-        Credential::Signature(check) => {
-            Session::open(beginning.barrier, beginning.lineage, check.session_token()?)?.claims.certificate
-        }
-        Credential::Console(cookie) => {
-            Session::open_ticket(beginning.barrier, beginning.lineage, Purpose::Cookie, cookie)?.claims.certificate
-        }
-        credential => credential.certificate().map(Arc::from),
-    }
-}
-
-/// An id of AWS's form, from which the account can be read: five bytes of its number and five drawn ones.
-pub(super) fn draw_id(account: AccountId) -> Result<AccessKeyId, ApiError> {
-    let [_, _, _, number @ ..] = account.number().to_be_bytes();
-    let drawn = key_service::random::<5>();
-    let bits = number.into_iter().chain(drawn).fold(0_u128, |bits, byte| bits << 8 | u128::from(byte));
-    let digit = |place: u32| usize::try_from(bits >> (5 * place) & 31).unwrap_or_default();
-    let id: String = ID_PREFIX.chars().chain((0..16).rev().map(|place| char::from(BASE32[digit(place)]))).collect();
-    AccessKeyId::parse(&id).ok_or(ErrorCode::InternalService.into())
-}
-
-/// The account of a session's credentials; `None` for other ids.
-pub(super) fn account_of(id: &AccessKeyId) -> Option<AccountId> {
-    let digits = id.as_str().strip_prefix(ID_PREFIX).filter(|digits| digits.len() == 16)?;
-    let number = digits.bytes().take(8).try_fold(0_u64, |number, byte| {
-        let digit = BASE32.iter().position(|known| *known == byte)?;
-        Some(number << 5 | u64::try_from(digit).ok()?)
-    })?;
-    AccountId::from_number(number)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_account_stands_in_the_id() {
-        for text in ["000000000000", "123456789012", "999999999999"] {
-            let account = text.parse().unwrap();
-            let (one, other) = (draw_id(account).unwrap(), draw_id(account).unwrap());
-            assert!(one.as_str().starts_with("ASIA") && one.as_str().len() == 20, "{one:?}");
-            assert_eq!(account_of(&one), Some(account));
-            assert_ne!(one, other);
-        }
-        assert_eq!(account_of(&AccessKeyId::parse("AKIAIOSFODNN7EXAMPLE").unwrap()), None);
-    }
 }

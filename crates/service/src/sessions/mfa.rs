@@ -7,7 +7,7 @@ use types::{ApiError, ErrorCode, Plaintext, Principal, Timestamp, UniqueId};
 use zeroize::Zeroizing;
 
 use crate::door::{Plan, View};
-use crate::shape::identity::MfaCode;
+use crate::shape::identity::sts::MfaCode;
 
 /// Bytes of a new seed, which are 64 characters in base 32.
 const SEED_BYTES: usize = 40;

@@ -11,6 +11,7 @@
 //! A cluster that was restored from a backup may have forgotten revocations. So a token is sealed for one life of the
 //! cluster, and no other life opens it.
 
+mod access_key_id;
 mod claims;
 mod credentials;
 #[cfg(any(test, fuzzing))]
@@ -18,7 +19,8 @@ pub mod fuzz;
 pub(crate) mod mfa;
 mod origin;
 pub(crate) mod picture;
-mod sts;
+pub(crate) mod sts;
+mod targets;
 mod ticket;
 pub(crate) mod web_identity;
 
@@ -32,12 +34,11 @@ use policy::{Kind, Policy};
 use state::{HeldPolicy, Lineage, Parent, PolicyRef, State};
 use types::{Principal, Tag, Timestamp, UniqueId, limits};
 
+use crate::caller::Credential;
 use crate::opened::Opened;
 
 pub(crate) use claims::{Claims, Federation, Holder};
-pub(crate) use credentials::{Begun, SessionAsked, begin};
 pub(crate) use origin::Origin;
-pub(crate) use sts::{AssumeRole, GetAccessKeyInfo, GetCallerIdentity, GetSessionToken};
 pub(crate) use ticket::{ConsoleTerms, Person, Purpose};
 
 /// The beginning of every token.
@@ -186,4 +187,16 @@ fn seal(barrier: &Barrier, lineage: Option<Lineage>, claims: &Claims) -> (String
     let claims = claims.encode();
     let sealed = barrier.seal(SealedKind::SessionToken, name_of(lineage.as_ref()), &claims);
     (format!("{PREFIX}{}", URL_SAFE_NO_PAD.encode(sealed)), claims.len())
+}
+
+/// The client certificate that a session rests on: the caller's own, or that of the session which it is begun in. So
+/// the end of a certificate's binding ends every session that came of it.
+pub(crate) fn certificate_of(barrier: &Barrier, lineage: Option<Lineage>, credential: &Credential) -> Option<Arc<str>> {
+    match credential {
+        Credential::Signature(check) => Session::open(barrier, lineage, check.session_token()?)?.claims.certificate,
+        Credential::Console(cookie) => {
+            Session::open_ticket(barrier, lineage, Purpose::Cookie, cookie)?.claims.certificate
+        }
+        credential => credential.certificate().map(Arc::from),
+    }
 }

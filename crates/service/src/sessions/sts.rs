@@ -5,15 +5,16 @@ use std::sync::Arc;
 use state::{Applied, IdentityRefusal, Owner, PolicyRef, Role};
 use types::{ApiError, ErrorCode, IdentityKind, Namespace, Principal, SessionName, Tag, limits};
 
-use super::credentials::{Beginning, account_of};
-use super::{Begun, Holder, SessionAsked, begin, mfa};
+use super::access_key_id::account_of;
+use super::credentials::{Beginning, Begun, SessionAsked, begin};
+use super::{Holder, mfa};
 use crate::api::sessions::{
     AssumeRoleInput, AssumeRoleOutput, AssumedRoleUser, GetAccessKeyInfoInput, GetAccessKeyInfoOutput,
     GetCallerIdentityInput, GetCallerIdentityOutput, GetSessionTokenInput, GetSessionTokenOutput,
 };
 use crate::authorize::{Action, Authorized, also_allowed, not_authorized};
 use crate::door::{Plan, Read, UseCase, View, Write};
-use crate::shape::identity::{
+use crate::shape::identity::sts::{
     AccessKeyInfoRequest, AssumeRoleRequest, CallerIdentityRequest, SessionLimits, SessionTokenRequest, assume_role,
     get_access_key_info, get_caller_identity, get_session_token, no_such_access_key,
 };

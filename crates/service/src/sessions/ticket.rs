@@ -11,7 +11,7 @@ use state::{Level, Lineage, Parent, State};
 use types::{ApiError, ErrorCode, Plaintext, Principal, Timestamp, UniqueId};
 use zeroize::Zeroizing;
 
-use super::credentials::draw_id;
+use super::access_key_id::draw_id;
 use super::{Claims, Holder, Origin, Session, name_of};
 
 /// Bytes of a ticket. Browsers keep cookies of 4,096 with their names and attributes.

@@ -14,10 +14,11 @@ use std::fmt;
 use std::sync::Arc;
 
 use key_service::EncryptionContext;
-use types::{AccountId, AliasName, ApiError, ErrorCode, KeyId, Namespace, Region, Tag, limits};
+use types::{AccountId, AliasName, ApiError, ErrorCode, KeyId, Namespace, Tag, limits};
 
 use super::constraints::{Constraints, Pattern};
 use crate::api::TagInput;
+use crate::door::resource_id::{KeyName, KeyTarget, no_alias, not_found};
 
 pub(crate) use aliases::{
     AliasRequest, DeleteAliasRequest, ListAliasesRequest, create_alias, delete_alias, list_aliases, update_alias,
@@ -46,26 +47,6 @@ pub(crate) use policies::{
 const RESERVED_TAG_PREFIX: &str = "aws:";
 const MARKER: Pattern =
     Pattern { shown: r"[\u0020-\u00FF]*", matches: |text| text.chars().all(|c| ('\u{20}'..='\u{ff}').contains(&c)) };
-
-/// The key that a request names.
-#[derive(Debug)]
-pub(crate) struct KeyTarget {
-    /// The `KeyId` as the caller wrote it.
-    pub(crate) given: String,
-    /// The name of the key, in the region of the request.
-    pub(crate) name: KeyName,
-    /// The account that an ARN names; the caller's own where there is none.
-    pub(crate) account: AccountId,
-}
-
-/// A key by one of its names.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) enum KeyName {
-    /// By id or ARN.
-    Id(KeyId),
-    /// By alias or the ARN of one.
-    Alias(AliasName),
-}
 
 /// The forms of names that an operation takes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -121,35 +102,6 @@ impl KeyTarget {
         };
         Ok(Self { given, name, account })
     }
-
-    /// The account and region of the key, if it exists.
-    pub(crate) fn namespace(&self, region: &Region) -> Namespace {
-        Namespace { account: self.account, region: region.clone() }
-    }
-}
-
-/// The ARN of a key.
-pub(crate) fn key_arn(namespace: &Namespace, id: impl fmt::Display) -> String {
-    format!("arn:aws:kms:{}:{}:key/{id}", namespace.region, namespace.account)
-}
-
-/// The ARN of an alias, whose name has `alias/` in front.
-pub(crate) fn alias_arn(namespace: &Namespace, name: impl fmt::Display) -> String {
-    format!("arn:aws:kms:{}:{}:{name}", namespace.region, namespace.account)
-}
-
-/// The refusal for an alias that does not exist.
-pub(crate) fn no_alias(namespace: &Namespace, name: impl fmt::Display) -> ApiError {
-    not_found(format!("Alias {} is not found.", alias_arn(namespace, name)))
-}
-
-/// The refusal for a key that does not exist.
-pub(crate) fn no_key(namespace: &Namespace, id: impl fmt::Display) -> ApiError {
-    not_found(format!("Key '{}' does not exist", key_arn(namespace, id)))
-}
-
-fn not_found(message: String) -> ApiError {
-    ApiError::new(ErrorCode::NotFound, message)
 }
 
 fn of_name(given: &str, namespace: &Namespace, forms: Forms) -> Result<KeyName, ApiError> {

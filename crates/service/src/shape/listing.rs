@@ -9,8 +9,8 @@ use super::request::{
     BatchGetSecretValueRequest, Filter, FilterKey, FilterValue, ListSecretVersionIdsRequest, ListSecretsRequest,
     NamedSecret, SortBy,
 };
-use super::secrets::{take_secret_id, target};
 use crate::api::{BatchGetSecretValueInput, FilterInput, ListSecretVersionIdsInput, ListSecretsInput};
+use crate::door::resource_id::{take_secret_id, target};
 
 const NO_IDS_OR_FILTERS: &str = "You must specify a list of Secret IDs or a filter value.";
 const IDS_AND_FILTERS: &str = "You can't specify a secret ID list and filters in the same request.";

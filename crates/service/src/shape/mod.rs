@@ -3,7 +3,7 @@
 //! Errors come in AWS's order: constraints of the shapes, all of them together; then the syntax of the secret's name;
 //! then the presence of the ClientRequestToken. What depends on the state comes later, in the use cases.
 
-mod constraints;
+pub(crate) mod constraints;
 pub(crate) mod identity;
 pub(crate) mod keys;
 mod listing;
@@ -11,12 +11,11 @@ mod password;
 mod replication;
 mod request;
 mod resource_policies;
-mod rotation;
-mod rotator;
+pub(crate) mod rotation;
+pub(crate) mod rotator;
 pub(crate) mod secrets;
 pub(crate) mod tags;
 
-pub(crate) use constraints::Constraints;
 pub(crate) use listing::{batch_get_secret_value, list_secret_version_ids, list_secrets};
 pub(crate) use password::get_random_password;
 pub(crate) use replication::{
@@ -28,19 +27,14 @@ pub(crate) use replication::{
 pub(crate) use request::{
     BatchGetSecretValueRequest, CreateSecretRequest, DeleteSecretRequest, DescribeSecretRequest, Filter, FilterKey,
     FilterValue, GetRandomPasswordRequest, GetSecretValueRequest, ListSecretVersionIdsRequest, ListSecretsRequest,
-    NamedSecret, PutSecretValueRequest, SecretTarget, SortBy, TagResourceRequest, UntagResourceRequest,
-    UpdateSecretRequest, UpdateSecretVersionStageRequest,
+    NamedSecret, PutSecretValueRequest, SortBy, TagResourceRequest, UntagResourceRequest, UpdateSecretRequest,
+    UpdateSecretVersionStageRequest,
 };
 pub(crate) use resource_policies::{
     DeleteResourcePolicyRequest, GetResourcePolicyRequest, ListResourcePoliciesRequest, PutResourcePolicyRequest,
     ValidateResourcePolicyRequest, delete_resource_policy, get_resource_policy, list_resource_policies, malformed,
     put_resource_policy, validate_resource_policy,
 };
-pub(crate) use rotation::{
-    CancelRotateSecretRequest, RotateSecretRequest, cancel_rotate_secret, is_function_arn, rotate_secret, schedule,
-    secret_target,
-};
-pub(crate) use rotator::rotator;
 pub(crate) use secrets::{
     create_secret, delete_secret, describe_secret, get_secret_value, put_secret_value, tag_resource, untag_resource,
     update_secret, update_secret_version_stage,

@@ -5,12 +5,11 @@ use std::collections::HashSet;
 use types::{ApiError, ErrorCode, Namespace, Region, limits};
 
 use super::constraints::{Constraints, Pattern};
-use super::request::SecretTarget;
-use super::secrets::{take_secret_id, target};
 use crate::api::{
     AssociateCrossAccountReplicaInput, DisassociateCrossAccountReplicaInput, RemoveRegionsFromReplicationInput,
     ReplicaRegionInput, ReplicateSecretToRegionsInput, StopReplicationToReplicaInput,
 };
+use crate::door::resource_id::{SecretTarget, take_secret_id, target};
 
 pub(crate) const BAD_REPLICA_REGION: &str = "Invalid replica region.";
 

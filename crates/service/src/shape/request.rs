@@ -3,29 +3,11 @@
 use std::sync::Arc;
 
 use state::DeleteMode;
-use types::{AccountId, ApiError, SecretArn, SecretId, SecretName, StagingLabel, Tag, VersionId};
+use types::{ApiError, SecretArn, SecretName, StagingLabel, Tag, VersionId};
 
 use super::replication::AskedReplicas;
-use crate::api::SecretValue;
-
-/// The secret that a request names.
-#[derive(Debug)]
-pub(crate) struct SecretTarget {
-    /// The `SecretId` as the caller wrote it.
-    pub(crate) given: String,
-    /// The secret's name or ARN.
-    pub(crate) id: SecretId,
-}
-
-impl SecretTarget {
-    /// The account that a full ARN names.
-    pub(crate) fn owner(&self) -> Option<AccountId> {
-        match &self.id {
-            SecretId::Arn(arn) => arn.account(),
-            SecretId::Name(_) | SecretId::Nowhere => None,
-        }
-    }
-}
+use crate::door::resource_id::SecretTarget;
+use crate::vault::SecretValue;
 
 /// CreateSecret, parsed.
 #[derive(Debug)]

@@ -7,12 +7,11 @@ use types::{ApiError, ErrorCode, Namespace, limits};
 
 use super::constraints::{Constraints, Pattern};
 use super::listing::{take_max_results, take_next_token};
-use super::request::SecretTarget;
-use super::secrets::{take_secret_id, target};
 use crate::api::{
     DEFAULT_POLICY_NAME, DeleteResourcePolicyInput, GetResourcePolicyInput, ListResourcePoliciesInput,
     PutResourcePolicyInput, ValidateResourcePolicyInput,
 };
+use crate::door::resource_id::{SecretTarget, take_secret_id, target};
 
 const TOO_LONG: &str = "ResourcePolicy exceeds size limit.";
 

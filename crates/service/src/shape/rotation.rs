@@ -7,11 +7,11 @@ use state::{RotationRules, RotationSchedule};
 use types::{AccountId, ApiError, ErrorCode, Namespace, VersionId, limits};
 
 use super::constraints::{Constraints, Pattern};
-use super::request::SecretTarget;
-use super::secrets::{NO_TOKEN, take_secret_id, take_token, target};
+use super::secrets::{NO_TOKEN, take_token};
 use crate::api::{
     CancelRotateSecretInput, ExternalSecretRotationMetadataItemInput, RotateSecretInput, RotationRulesInput,
 };
+use crate::door::resource_id::{SecretTarget, take_secret_id, target};
 
 const TWO_SCHEDULES: &str = "You cannot specify both rotation frequency and schedule expression together.";
 const NO_SCHEDULE: &str =
@@ -87,11 +87,6 @@ pub(crate) fn cancel_rotate_secret(
     let secret_id = take_secret_id(&mut constraints, input.secret_id);
     constraints.finish()?;
     Ok(CancelRotateSecretRequest { secret: target(secret_id, namespace)? })
-}
-
-/// The secret that a request names, and nothing else.
-pub(crate) fn secret_target(secret_id: Option<String>, namespace: &Namespace) -> Result<SecretTarget, ApiError> {
-    cancel_rotate_secret(CancelRotateSecretInput { secret_id }, namespace).map(|request| request.secret)
 }
 
 /// Returns whether a text has the form of a function's ARN.

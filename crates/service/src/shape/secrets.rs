@@ -1,20 +1,22 @@
 //! Parsing of the operations on one secret.
 
 use state::DeleteMode;
-use types::{ApiError, ErrorCode, Namespace, Plaintext, SecretId, SecretName, StagingLabel, VersionId, limits};
+use types::{ApiError, ErrorCode, Namespace, Plaintext, SecretName, StagingLabel, VersionId, limits};
 
 use super::constraints::{Constraints, Pattern};
 use super::replication::take_replicas;
 use super::request::{
     CreateSecretRequest, DeleteSecretRequest, DescribeSecretRequest, GetSecretValueRequest, PutSecretValueRequest,
-    SecretTarget, TagResourceRequest, UntagResourceRequest, UpdateSecretRequest, UpdateSecretVersionStageRequest,
+    TagResourceRequest, UntagResourceRequest, UpdateSecretRequest, UpdateSecretVersionStageRequest,
 };
 use super::tags;
 use crate::api::{
-    CreateSecretInput, DeleteSecretInput, DescribeSecretInput, GetSecretValueInput, PutSecretValueInput, SecretValue,
+    CreateSecretInput, DeleteSecretInput, DescribeSecretInput, GetSecretValueInput, PutSecretValueInput,
     TagResourceInput, UntagResourceInput, UpdateSecretInput, UpdateSecretVersionStageInput,
 };
+use crate::door::resource_id::{invalid_name, take_secret_id, target};
 use crate::secrets::new_arn;
+use crate::vault::SecretValue;
 
 pub(super) const NO_TOKEN: &str = "You must provide a ClientRequestToken value. We recommend a UUID-type value.";
 const TWO_VALUES: &str = "You can't specify both a binary secret value and a string secret value in the same secret.";
@@ -197,11 +199,6 @@ pub(crate) fn untag_resource(
     Ok(UntagResourceRequest { secret: target(secret_id, namespace)?, keys })
 }
 
-/// Takes the `SecretId` of an input.
-pub(crate) fn take_secret_id(constraints: &mut Constraints, given: Option<String>) -> String {
-    constraints.required("secretId", given, 1..=limits::SECRET_ID_CHARS)
-}
-
 pub(super) fn take_token(constraints: &mut Constraints, given: Option<&str>) -> Option<VersionId> {
     take_version(constraints, "clientRequestToken", given)
 }
@@ -260,16 +257,6 @@ fn one_value(string: Option<Plaintext>, binary: Option<Plaintext>) -> Result<Opt
 fn new_name(text: &str) -> Result<SecretName, ApiError> {
     let name = SecretName::parse(text).map_err(invalid_name)?;
     if text.contains('!') { Err(invalid_name(types::names::NameError::SecretName)) } else { Ok(name) }
-}
-
-/// The secret that a `SecretId` names.
-pub(crate) fn target(given: String, namespace: &Namespace) -> Result<SecretTarget, ApiError> {
-    let id = SecretId::parse(&given, namespace).map_err(invalid_name)?;
-    Ok(SecretTarget { given, id })
-}
-
-fn invalid_name(error: types::names::NameError) -> ApiError {
-    ApiError::new(ErrorCode::Validation, error.to_string())
 }
 
 fn window_days(days: i64) -> Result<u32, ApiError> {

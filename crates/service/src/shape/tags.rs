@@ -4,10 +4,10 @@ use std::borrow::Cow;
 use std::collections::HashSet;
 use std::sync::Arc;
 
+use api::secrets::TagInput;
 use types::{ApiError, ErrorCode, Tag, limits};
 
 use super::constraints::Constraints;
-use crate::api::TagInput;
 
 const RESERVED_PREFIX: &str = "aws:";
 

@@ -13,7 +13,7 @@ use crate::api::sessions::{AssumeRoleInput, Credentials, GetSessionTokenInput};
 use crate::caller::{Caller, Credential};
 use crate::identity::{BindCertificate, ListCertificateBindings, UnbindCertificate};
 use crate::secrets::GetSecretValue;
-use crate::sessions::{AssumeRole, GetSessionToken};
+use crate::sessions::sts::{AssumeRole, GetSessionToken};
 
 const APP: &str = "spiffe://corp/app";
 const READ: &str = r#"{"Effect":"Allow","Action":"secretsmanager:GetSecretValue","Resource":"*"}"#;

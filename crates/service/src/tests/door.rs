@@ -17,6 +17,7 @@ use crate::caller::Credential;
 use crate::reads::RelaxedReads;
 use crate::record::Ending;
 use crate::secrets::{CreateSecret, GetSecretValue, PutSecretValue};
+use crate::startup::new_pipeline;
 use crate::throttle::ServiceLimits;
 
 fn certificate(uri: &str) -> Credential {
@@ -252,7 +253,7 @@ async fn every_request_is_recorded_also_one_whose_caller_went_away() {
     world.get("missing").await.unwrap_err();
 
     let never = Stalled;
-    let door = crate::door::Door::new(
+    let door = new_pipeline(
         never,
         world.barrier.clone(),
         vec![super::world::region("us-east-1")],

@@ -12,7 +12,9 @@ use crate::api::{
     DescribeRotationInput, RestoreSecretInput, RetryRotationInput, RollBackRotationInput, RotateSecretInput,
     RotationRulesInput,
 };
-use crate::secrets::{DescribeRotation, RestoreSecret, RetryRotation, RollBackRotation, RotateSecret};
+use crate::secrets::RestoreSecret;
+use crate::secrets::rotation::RotateSecret;
+use crate::secrets::rotation_progress::{DescribeRotation, RetryRotation, RollBackRotation};
 
 #[tokio::test(start_paused = true)]
 async fn what_a_rotation_has_left_does_not_undo_what_somebody_has_put_since() {

@@ -18,9 +18,10 @@ use crate::api::{
 use crate::caller::Credential;
 use crate::identity::{CreateGroup, CreatePolicy, CreateRole, CreateUser, UpdateGroup, UpdateUser};
 use crate::keys::CreateKey;
+use crate::secrets::rotation::RotateSecret;
 use crate::secrets::{
     BatchGetSecretValue, CreateSecret, DeleteSecret, GetRandomPassword, GetSecretValue, ListSecrets, PutResourcePolicy,
-    ReplicateSecretToRegions, RotateSecret, TagResource, UntagResource, UpdateSecret, UpdateSecretVersionStage,
+    ReplicateSecretToRegions, TagResource, UntagResource, UpdateSecret, UpdateSecretVersionStage,
 };
 
 const FUNCTION: &str = "arn:aws:lambda:us-east-1:123456789012:function:rotate";

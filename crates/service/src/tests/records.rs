@@ -19,7 +19,8 @@ use crate::api::keys::GenerateRandomInput;
 use crate::api::{BatchGetSecretValueInput, GetRandomPasswordInput, RestoreSecretInput, RetryRotationInput};
 use crate::authorize::Action;
 use crate::keys::GenerateRandom;
-use crate::secrets::{BatchGetSecretValue, GetRandomPassword, RestoreSecret, RetryRotation};
+use crate::secrets::rotation_progress::RetryRotation;
+use crate::secrets::{BatchGetSecretValue, GetRandomPassword, RestoreSecret};
 use crate::trail::{LookupEvents, SearchEvents};
 
 /// A trail that cannot write.

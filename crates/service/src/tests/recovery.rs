@@ -11,13 +11,14 @@ use types::{AccessKeyId, ApiError, ErrorCode, IdentityKind, NodeId, SecretName};
 use super::people::{People, USER_KEY, denied, id};
 use super::world::{START, World, home, text, token};
 use crate::api::{DeleteResourcePolicyInput, TagInput, TagResourceInput};
-use crate::authorize::{Action, SavedSecret, authorize};
+use crate::authorize::saved::SavedSecret;
+use crate::authorize::{Action, authorize};
 use crate::backups::recover::find;
 use crate::backups::recover::plan::{RecoverRequest, plan};
 use crate::caller::Caller;
+use crate::door::resource_id::secret_target;
 use crate::replicated::Replicated;
 use crate::secrets::{DeleteResourcePolicy, TagResource, saved_value};
-use crate::shape::secret_target;
 
 const ANN: &str = "arn:aws:iam::123456789012:user/ann";
 const RECOVERS: &str = r#"{"Effect":"Allow","Action":["secretsmanager:*","conclave:ReadBackup"],"Resource":"*"}"#;

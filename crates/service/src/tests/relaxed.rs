@@ -42,7 +42,7 @@ async fn value(world: &World) -> Result<(Vec<u8>, Option<Duration>), ApiError> {
     let input = GetSecretValueInput { secret_id: secret_id(), ..GetSecretValueInput::default() };
     let answer = answer::<GetSecretValue>(world, input).await?;
     let bytes = match answer.output.value {
-        crate::api::SecretValue::String(value) | crate::api::SecretValue::Binary(value) => value,
+        crate::vault::SecretValue::String(value) | crate::vault::SecretValue::Binary(value) => value,
     };
     Ok((bytes.expose_secret().to_vec(), answer.age))
 }

@@ -10,16 +10,18 @@ use crate::api::{
     AssociateCrossAccountReplicaInput, BatchGetSecretValueInput, CancelRotateSecretInput, DeleteResourcePolicyInput,
     DescribeSecretInput, DisassociateCrossAccountReplicaInput, GetResourcePolicyInput, GetSecretValueOutput,
     ListResourcePoliciesInput, PutResourcePolicyInput, RemoveRegionsFromReplicationInput, ReplicaRegionInput,
-    ReplicateSecretToRegionsInput, ReplicationOutput, RestoreSecretInput, RotateSecretInput, SecretValue,
+    ReplicateSecretToRegionsInput, ReplicationOutput, RestoreSecretInput, RotateSecretInput,
     StopReplicationToReplicaInput, StopReplicationToReplicaOutput, TagInput, TagResourceInput, UntagResourceInput,
     UpdateSecretInput, UpdateSecretVersionStageInput,
 };
+use crate::secrets::rotation::{CancelRotateSecret, RotateSecret};
 use crate::secrets::{
-    AssociateCrossAccountReplica, BatchGetSecretValue, CancelRotateSecret, DeleteResourcePolicy, DescribeSecret,
+    AssociateCrossAccountReplica, BatchGetSecretValue, DeleteResourcePolicy, DescribeSecret,
     DisassociateCrossAccountReplica, GetResourcePolicy, ListResourcePolicies, PutResourcePolicy,
-    RemoveRegionsFromReplication, ReplicateSecretToRegions, RestoreSecret, RotateSecret, StopReplicationToReplica,
-    TagResource, UntagResource, UpdateSecret, UpdateSecretVersionStage,
+    RemoveRegionsFromReplication, ReplicateSecretToRegions, RestoreSecret, StopReplicationToReplica, TagResource,
+    UntagResource, UpdateSecret, UpdateSecretVersionStage,
 };
+use crate::vault::SecretValue;
 
 const HERE: &str = "us-east-1";
 const ABROAD: &str = "eu-central-1";

@@ -14,9 +14,9 @@ use crate::api::{
     RotationRulesDescription, RotationRulesInput, StopReplicationToReplicaInput,
 };
 use crate::rotation_functions::{Function, RotationFunctions};
-use crate::secrets::{
-    CancelRotateSecret, ListSecrets, ReplicateSecretToRegions, RestoreSecret, RotateSecret, StopReplicationToReplica,
-};
+use crate::rotations::runtime::RotationState;
+use crate::secrets::rotation::{CancelRotateSecret, RotateSecret};
+use crate::secrets::{ListSecrets, ReplicateSecretToRegions, RestoreSecret, StopReplicationToReplica};
 
 const FUNCTION: &str = "arn:aws:lambda:us-east-1:123456789012:function:known";
 const NOT_INVOKED: &str = "Secrets Manager cannot invoke the specified Lambda function. Ensure that the function policy \
@@ -48,7 +48,7 @@ impl Rotator for One {
 /// A world with the secret `a`, whose value is `v1`, that knows the function.
 async fn world() -> World {
     let mut world = World::new();
-    world.door.functions = Arc::new(One);
+    world.door.extensions.insert(RotationState::new(Arc::new(One)));
     world.create("a", Some("v1")).await.unwrap();
     world
 }

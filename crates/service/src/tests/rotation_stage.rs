@@ -16,11 +16,16 @@ use crate::api::{
 };
 use crate::door::Door;
 use crate::reads::RelaxedReads;
+use crate::record::rotation_event::RotationEvent;
 use crate::record::{Record, Recorder};
 use crate::replicated::Replicated;
 use crate::rotation_functions::{Function, RotationFunctions};
-use crate::rotations::{self, RotationEvent, RotationSettings};
-use crate::secrets::{CancelRotateSecret, RetryRotation, RollBackRotation, RotateSecret, UpdateSecretVersionStage};
+use crate::rotations::runtime::RotationState;
+use crate::rotations::{self, RotationSettings};
+use crate::secrets::UpdateSecretVersionStage;
+use crate::secrets::rotation::{CancelRotateSecret, RotateSecret};
+use crate::secrets::rotation_progress::{RetryRotation, RollBackRotation};
+use crate::startup::new_pipeline;
 use crate::throttle::ServiceLimits;
 
 const FUNCTION: &str = "arn:aws:lambda:us-east-1:123456789012:function:scripted";
@@ -221,13 +226,14 @@ impl Stage {
             let member = Member { cluster: world.cluster.clone(), leader: leader.clone(), id };
             let (regions, clock) = (world.door.regions.clone(), world.door.clock.clone());
             let limits = (ServiceLimits::default(), RelaxedReads::default());
-            let mut door = Door::new(member, world.barrier.clone(), regions, clock, events.clone(), limits.0, limits.1);
-            door.functions = functions.clone();
+            let mut door =
+                new_pipeline(member, world.barrier.clone(), regions, clock, events.clone(), limits.0, limits.1);
+            door.extensions.insert(RotationState::new(functions.clone()));
             let door = Arc::new(door);
             tokio::spawn(rotations::run(Arc::downgrade(&door), settings.clone()));
             door
         });
-        world.door.functions = functions;
+        world.door.extensions.insert(RotationState::new(functions));
         world.create("a", Some("v1")).await.unwrap();
         let stage = Self { world, leader, rotator, events, _nodes: nodes.into() };
         // The first look of a leader tells of nothing: it is what was before.

@@ -10,7 +10,7 @@ use super::rotation_stage::{Act, Stage};
 use super::world::{text, token};
 use crate::api::RotateSecretInput;
 use crate::rotations::RotationSettings;
-use crate::secrets::RotateSecret;
+use crate::secrets::rotation::RotateSecret;
 
 const STEPS: [Step; 4] = [Step::CreateSecret, Step::SetSecret, Step::TestSecret, Step::FinishSecret];
 

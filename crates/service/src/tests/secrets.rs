@@ -3,8 +3,9 @@
 use types::{ApiError, ErrorCode, StagingLabel};
 
 use super::world::{World, bytes, home, text, token};
-use crate::api::{CreateSecretInput, PutSecretValueInput, SecretValue, TagInput};
+use crate::api::{CreateSecretInput, PutSecretValueInput, TagInput};
 use crate::secrets::{CreateSecret, PutSecretValue};
+use crate::vault::SecretValue;
 
 const NOT_FOUND: &str = "Secrets Manager can't find the specified secret.";
 const MARKED: &str = "You can't perform this operation on the secret because it was marked for deletion.";

@@ -11,19 +11,18 @@ use types::{
 };
 
 use super::world::{START, Signed, World, account, caller, seal_named_key, signed, text, token};
-use crate::api::TagInput;
 use crate::api::identity::{
     CreateVirtualMFADeviceInput, EnableMFADeviceInput, ListUsersInput, RevokeRoleSessionsInput, RevokeUserSessionsInput,
 };
 use crate::api::keys::ListKeysInput;
 use crate::api::sessions::{AssumeRoleInput, Credentials, GetCallerIdentityInput, GetSessionTokenInput};
-use crate::api::{GetSecretValueInput, ListSecretsInput, PutSecretValueInput};
+use crate::api::{GetSecretValueInput, ListSecretsInput, PutSecretValueInput, TagInput};
 use crate::caller::{Caller, Credential};
 use crate::door::{Read, Write};
 use crate::identity::{CreateVirtualMFADevice, EnableMFADevice, ListUsers, RevokeRoleSessions, RevokeUserSessions};
 use crate::keys::ListKeys;
 use crate::secrets::{GetSecretValue, ListSecrets, PutSecretValue};
-use crate::sessions::{AssumeRole, GetCallerIdentity, GetSessionToken};
+use crate::sessions::sts::{AssumeRole, GetCallerIdentity, GetSessionToken};
 
 const USER_KEY: &str = "AKIAUSER";
 const USER_SECRET: &[u8] = b"a user's secret half";

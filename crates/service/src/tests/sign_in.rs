@@ -1,5 +1,6 @@
 //! Passwords, links and the sessions of the console, with a clock that the test moves.
 
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use types::{ApiError, ErrorCode, Plaintext, limits};
@@ -16,7 +17,7 @@ use crate::api::sessions::{AssumeRoleInput, RevokeUserSessionsInput};
 use crate::caller::{Caller, Credential};
 use crate::console::{ConsolePlace, CreateConsoleLink, DeleteLoginProfile, GetLoginProfile, SearchSecrets};
 use crate::identity::{DeleteUser, RevokeUserSessions};
-use crate::sessions::AssumeRole;
+use crate::sessions::sts::AssumeRole;
 use crate::{SessionTimes, SignIn};
 
 pub(super) const PASSWORD: &str = "correct horse";
@@ -48,7 +49,11 @@ pub(super) fn code<T>(result: Result<T, ApiError>) -> Option<ErrorCode> {
 pub(super) fn people() -> People {
     let people = People::new();
     people.allow("*", "*");
-    people.world.door.console.get_or_init(|| ConsolePlace { url: String::new(), certificate: Box::new(|| None) });
+    people
+        .world
+        .door
+        .extension::<OnceLock<ConsolePlace>>()
+        .get_or_init(|| ConsolePlace { url: String::new(), certificate: Box::new(|| None) });
     people
 }
 

@@ -29,9 +29,8 @@ use crate::api::{
 use crate::authorize::{Action, authorize};
 use crate::caller::Caller;
 use crate::door::{Read, Write};
-use crate::monitoring;
 use crate::registry::{CreateRotator, ListRotators};
-use crate::{identity, keys, secrets};
+use crate::{identity, keys, monitoring, secrets};
 
 const TENANT: &str = "210987654321";
 const DEFAULT_KEY_ABROAD: &str = "You can't access a secret from a different AWS account if you encrypt the secret \
@@ -537,7 +536,7 @@ async fn a_tenant_rotates_by_what_it_was_given() {
             rotation_lambda_arn: text(&arn),
             ..Default::default()
         };
-        code(tenants.write::<secrets::RotateSecret>(caller, input).await)
+        code(tenants.write::<secrets::rotation::RotateSecret>(caller, input).await)
     };
     assert_eq!(rotate(tenant, &own).await, None);
     assert_eq!(rotate(first, &master).await, Some(ErrorCode::AccessDenied));

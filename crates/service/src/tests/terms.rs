@@ -15,7 +15,6 @@ use types::{ClusterId, NodeId, Timestamp};
 use super::world::{
     ACCESS_KEY, ACCESS_KEY_SECRET, Cluster, START, World, account, bytes, caller, region, signed, text,
 };
-use crate::api::SecretValue;
 use crate::api::identity::{CreateOpenIDConnectProviderInput, UpdateOpenIDConnectProviderTokenReviewInput};
 use crate::api::keys::CreateKeyInput;
 use crate::door::Door;
@@ -24,8 +23,10 @@ use crate::keys::CreateKey;
 use crate::reads::RelaxedReads;
 use crate::replicated::Replicated;
 use crate::secrets::GetSecretValue;
+use crate::startup::new_pipeline;
 use crate::terms::{ChangedTerms, Members, TermKeeper, Terms, TermsHealth, Turns};
 use crate::throttle::ServiceLimits;
+use crate::vault::SecretValue;
 
 const CLUSTER: ClusterId = ClusterId([1; 16]);
 
@@ -165,7 +166,7 @@ impl Leader {
             compacted: Arc::default(),
             raft_term: Arc::new(AtomicU64::new(3)),
         };
-        let door = Door::new(
+        let door = new_pipeline(
             nodes.clone(),
             world.barrier.clone(),
             vec![region("us-east-1")],

@@ -6,10 +6,11 @@ use types::{ApiError, ErrorCode, limits};
 
 use super::world::{World, bytes, text, token};
 use crate::api::{
-    GetRandomPasswordInput, RestoreSecretInput, SecretOutput, SecretValue, TagInput, TagResourceInput,
-    UntagResourceInput, UpdateSecretInput, UpdateSecretOutput,
+    GetRandomPasswordInput, RestoreSecretInput, SecretOutput, TagInput, TagResourceInput, UntagResourceInput,
+    UpdateSecretInput, UpdateSecretOutput,
 };
 use crate::secrets::{GetRandomPassword, RestoreSecret, TagResource, UntagResource, UpdateSecret};
+use crate::vault::SecretValue;
 
 const NOT_FOUND: &str = "Secrets Manager can't find the specified secret.";
 const MARKED: &str = "You can't perform this operation on the secret because it was marked for deletion.";

@@ -11,7 +11,9 @@ use crate::api::{
     RetryRotationInput, RollBackRotationInput, RotateSecretInput, RotationRulesInput, RotatorInput,
 };
 use crate::registry::{CreateRotator, try_rotator};
-use crate::secrets::{DescribeSecret, ReplicateSecretToRegions, RetryRotation, RollBackRotation, RotateSecret};
+use crate::secrets::rotation::RotateSecret;
+use crate::secrets::rotation_progress::{RetryRotation, RollBackRotation};
+use crate::secrets::{DescribeSecret, ReplicateSecretToRegions};
 
 const NO_KEY: &str = "Access to KMS is not allowed";
 const WITHOUT_KEYS: &str = r#"{"Effect":"Allow","Action":["secretsmanager:*","conclave:*"],"Resource":"*"}"#;

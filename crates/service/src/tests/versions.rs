@@ -3,10 +3,9 @@
 use types::{ApiError, ErrorCode, StagingLabel};
 
 use super::world::{World, text, token};
-use crate::api::{
-    ListSecretVersionIdsInput, ListSecretVersionIdsOutput, SecretOutput, SecretValue, UpdateSecretVersionStageInput,
-};
+use crate::api::{ListSecretVersionIdsInput, ListSecretVersionIdsOutput, SecretOutput, UpdateSecretVersionStageInput};
 use crate::secrets::{ListSecretVersionIds, UpdateSecretVersionStage};
+use crate::vault::SecretValue;
 
 const NOT_FOUND: &str = "Secrets Manager can't find the specified secret.";
 const MARKED: &str = "You can't perform this operation on the secret because it was marked for deletion.";

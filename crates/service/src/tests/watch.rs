@@ -16,6 +16,7 @@ use crate::door::Door;
 use crate::keys::{CreateGrant, DisableKey, EnableKey};
 use crate::reads::RelaxedReads;
 use crate::secrets::{RestoreSecret, TagResource};
+use crate::startup::new_pipeline;
 use crate::throttle::ServiceLimits;
 use crate::watch::Watch;
 
@@ -31,7 +32,7 @@ fn node(world: &World) -> Arc<Door<Arc<Cluster>>> {
     let (regions, clock) = (world.door.regions.clone(), world.door.clock.clone());
     let (limits, reads) = (ServiceLimits::default(), RelaxedReads::default());
     let cluster = world.cluster.clone();
-    Arc::new(Door::new(cluster, world.barrier.clone(), regions, clock, world.records.clone(), limits, reads))
+    Arc::new(new_pipeline(cluster, world.barrier.clone(), regions, clock, world.records.clone(), limits, reads))
 }
 
 fn root() -> Caller {

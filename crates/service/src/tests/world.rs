@@ -26,6 +26,7 @@ use crate::reads::RelaxedReads;
 use crate::record::{Ending, Record as RequestRecord, Recorder};
 use crate::replicated::Replicated;
 use crate::secrets::{CreateSecret, DeleteSecret, DescribeSecret, GetSecretValue, PutSecretValue};
+use crate::startup::new_pipeline;
 use crate::throttle::ServiceLimits;
 
 pub(super) const ROOT_URI: &str = "urn:conclave:user/root";
@@ -362,7 +363,7 @@ impl World {
         let clock = Arc::new(FixedClock(AtomicU64::new(START.as_millis())));
         let reads = RelaxedReads::default();
         let mut door =
-            Door::new(cluster.clone(), barrier.clone(), regions, clock.clone(), records.clone(), limits, reads);
+            new_pipeline(cluster.clone(), barrier.clone(), regions, clock.clone(), records.clone(), limits, reads);
         let trail = Arc::new(MemoryTrail::default());
         door.recording.trail = trail.clone();
         let caller = caller(Credential::Certificate(ROOT_URI.to_owned()), "us-east-1");

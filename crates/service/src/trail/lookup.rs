@@ -11,7 +11,7 @@ use types::{ApiError, ErrorCode, Namespace, Timestamp};
 use super::events::{Events, fitting};
 use crate::api::audit::{LookupAttributeInput, LookupEventsInput, SearchEventsInput};
 use crate::authorize::{Action, Authorized, also_allowed};
-use crate::cluster::no_resource;
+use crate::declare::no_resource;
 use crate::door::{Read, UseCase, View};
 
 /// Events of a page of LookupEvents, and its default.

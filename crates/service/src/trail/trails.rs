@@ -7,10 +7,10 @@ use crate::api::audit::{
     DescribeTrailsInput, GetEventSelectorsInput, GetTrailInput, GetTrailStatusInput, ListTrailsInput,
 };
 use crate::authorize::{Action, Authorized, Object, Target};
-use crate::cluster::no_resource;
+use crate::declare::no_resource;
 use crate::door::{Read, UseCase, View};
 use crate::monitoring::LOG_GROUP;
-use crate::shape::Constraints;
+use crate::shape::constraints::Constraints;
 
 /// Name of the trail.
 const NAME: &str = "conclave";

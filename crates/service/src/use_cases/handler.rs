@@ -5,8 +5,8 @@ use api::{Input, Output, RequestInput, Writer};
 use futures_util::future::BoxFuture;
 use types::ApiError;
 
+use crate::administration::Administration;
 use crate::caller::{Answer, Caller};
-use crate::cluster::Administration;
 use crate::door::{Call, Read, UseCase, Write};
 use crate::identity::OnAbsent;
 use crate::service::Service;

@@ -62,15 +62,16 @@ use crate::monitoring::{
 use crate::quotas::{ListQuotas, SetQuota};
 use crate::registry::{DeleteRotator, ListRotators};
 use crate::sealing::{ChangeKeyring, SealCluster, VerifyProviders, unseal_open_node};
+use crate::secrets::rotation::{CancelRotateSecret, RotateSecret};
+use crate::secrets::rotation_progress::{DescribeRotation, RetryRotation, RollBackRotation};
 use crate::secrets::{
-    AssociateCrossAccountReplica, BatchGetSecretValue, CancelRotateSecret, CreateSecret, DeleteResourcePolicy,
-    DeleteSecret, DescribeRotation, DescribeSecret, DisassociateCrossAccountReplica, GetRandomPassword,
-    GetResourcePolicy, GetSecretValue, ListResourcePolicies, ListSecretVersionIds, ListSecrets, PutResourcePolicy,
-    PutSecretValue, RemoveRegionsFromReplication, ReplicateSecretToRegions, RestoreSecret, RetryRotation,
-    RollBackRotation, RotateSecret, StopReplicationToReplica, TagResource, UntagResource, UpdateSecret,
-    UpdateSecretVersionStage, ValidateResourcePolicy,
+    AssociateCrossAccountReplica, BatchGetSecretValue, CreateSecret, DeleteResourcePolicy, DeleteSecret,
+    DescribeSecret, DisassociateCrossAccountReplica, GetRandomPassword, GetResourcePolicy, GetSecretValue,
+    ListResourcePolicies, ListSecretVersionIds, ListSecrets, PutResourcePolicy, PutSecretValue,
+    RemoveRegionsFromReplication, ReplicateSecretToRegions, RestoreSecret, StopReplicationToReplica, TagResource,
+    UntagResource, UpdateSecret, UpdateSecretVersionStage, ValidateResourcePolicy,
 };
-use crate::sessions::{AssumeRole, GetAccessKeyInfo, GetCallerIdentity, GetSessionToken};
+use crate::sessions::sts::{AssumeRole, GetAccessKeyInfo, GetCallerIdentity, GetSessionToken};
 use crate::trail::{
     DescribeTrails, GetEventSelectors, GetTrail, GetTrailStatus, ListTrails, LookupEvents, SearchEvents,
 };

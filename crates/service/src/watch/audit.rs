@@ -7,10 +7,11 @@ use types::limits;
 use super::request::WatchRequest;
 use super::sight::target;
 use crate::authorize::{Action, authorize};
+use crate::door::resource_id::SecretTarget;
 use crate::door::{Door, View};
 use crate::record::OpenRecord;
 use crate::replicated::Replicated;
-use crate::shape::{DescribeSecretRequest, SecretTarget};
+use crate::shape::DescribeSecretRequest;
 
 const SECRET_TYPE: &str = "AWS::SecretsManager::Secret";
 /// Bytes of a resource in a record, other than its ARN and name.

@@ -8,6 +8,7 @@ use state::Secret;
 use tokio::time::{Instant, sleep};
 use types::limits;
 
+use super::Watchers;
 use crate::door::Door;
 use crate::replicated::Replicated;
 
@@ -28,7 +29,7 @@ pub(super) async fn follow<R: Replicated>(door: Arc<Door<R>>) {
 }
 
 async fn mark_changes<R: Replicated>(door: &Door<R>) {
-    let watchers = &door.watchers;
+    let watchers = door.extension::<Arc<Watchers>>();
     let mut seen = watchers.followed();
     let mut has_other_access = false;
     let mut decided = None::<Instant>;
@@ -62,7 +63,7 @@ async fn confirm<R: Replicated>(door: &Door<R>) {
         sleep(limits::WATCH_PROGRESS).await;
         let deadline = std::time::Instant::now() + limits::REQUEST_DEADLINE;
         if let Ok(state) = door.replicated.read_barrier(deadline).await {
-            door.watchers.confirm(state.applied_index);
+            door.extension::<Arc<Watchers>>().confirm(state.applied_index);
         }
     }
 }

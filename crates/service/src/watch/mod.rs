@@ -385,7 +385,8 @@ async fn prepare<R: Replicated + 'static>(
     let topics = request.topics(&view.namespace);
     let headers = [&caller.user_agent, &caller.host, &caller.consistency].into_iter().flatten().map(String::len);
     let bytes = request.bytes() + headers.sum::<usize>();
-    let (place, is_first) = door.watchers.join(door.replicated.local_state(), &view.principal, topics, bytes)?;
+    let (place, is_first) =
+        door.extension::<Arc<Watchers>>().join(door.replicated.local_state(), &view.principal, topics, bytes)?;
     if is_first {
         tasks::spawn(follow::follow(door.clone()));
     }

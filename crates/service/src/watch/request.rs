@@ -11,7 +11,8 @@ use super::marks::Topic;
 use crate::api::WatchSecretsInput;
 use crate::door::View;
 use crate::secrets::name_bounds;
-use crate::shape::{Constraints, DescribeSecretRequest, secrets};
+use crate::shape::DescribeSecretRequest;
+use crate::shape::constraints::Constraints;
 
 const NOTHING: &str = "A watch needs a secret ID or a name prefix. An empty prefix stands for all secrets.";
 /// Secrets that are looked up before others on the runtime have their turn.
@@ -57,7 +58,7 @@ impl WatchRequest {
         if prefixes.iter().any(|prefix| name_bounds(Some(prefix)).is_none()) {
             return Err(ApiError::new(ErrorCode::Validation, NameError::SecretName.to_string()));
         }
-        let targets = ids.into_iter().map(|given| secrets::target(given, namespace));
+        let targets = ids.into_iter().map(|given| crate::door::resource_id::target(given, namespace));
         let targets: Vec<_> =
             targets.map(|target| Ok(DescribeSecretRequest { secret: target? })).collect::<Result<_, ApiError>>()?;
         let (mut names, mut arns) = (BTreeSet::new(), BTreeSet::new());

@@ -8,10 +8,11 @@ use types::{ApiError, ErrorCode, Namespace, Principal, SecretArn, SecretId};
 use super::request::WatchRequest;
 use crate::authorize::{Action, Object, authorize, must_be_allowed};
 use crate::caller::Caller;
+use crate::door::resource_id::SecretTarget;
 use crate::door::{Door, View};
 use crate::replicated::Replicated;
 use crate::secrets::{has_same_keys, key_of_current, may_have_value_used};
-use crate::shape::{DescribeSecretRequest, GetSecretValueRequest, SecretTarget};
+use crate::shape::{DescribeSecretRequest, GetSecretValueRequest};
 
 const SEALED: &str = "The node is sealed.";
 
@@ -41,7 +42,7 @@ pub(super) fn view_of<'a, R: Replicated>(
     caller: &'a Caller,
     published: Arc<consensus::Published>,
 ) -> Result<View<'a>, ApiError> {
-    if door.custody.as_ref().is_some_and(|custody| custody.is_sealed()) {
+    if (door.is_sealed)() {
         return Err(ApiError::new(ErrorCode::ServiceUnavailable, SEALED));
     }
     let proved = door.authenticator.authenticate(&caller.credential, &published.state, door.clock.now())?;

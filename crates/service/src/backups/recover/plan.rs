@@ -8,12 +8,14 @@ use types::{ApiError, ErrorCode, SecretId, SecretName};
 use super::Seen;
 use super::protection::Protection;
 use super::writes::{Destination, Recovery};
-use crate::authorize::{Action, CurrentValue, Decision, SavedSecret, also_allowed, authorize, recorded_resource};
+use crate::authorize::saved::SavedSecret;
+use crate::authorize::secrets::CurrentValue;
+use crate::authorize::{Action, Decision, also_allowed, authorize, recorded_resource};
 use crate::cluster::OfCluster;
 use crate::door::View;
+use crate::door::resource_id::SecretTarget;
 use crate::registry::may_read;
 use crate::secrets::saved_value;
-use crate::shape::SecretTarget;
 
 /// RecoverSecret, parsed.
 pub(crate) struct RecoverRequest {

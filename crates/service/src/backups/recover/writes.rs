@@ -12,18 +12,18 @@ use types::{ApiError, ErrorCode, Namespace, SecretArn, SecretName, VersionId};
 use super::protection::Protection;
 use crate::api::{
     CreateSecretInput, PutResourcePolicyInput, PutSecretValueInput, PutSecretValueOutput, ResourcePolicyOutput,
-    SecretValue, TagInput,
+    TagInput,
 };
-use crate::authorize::{
-    Action, Authorized, Conditions, KeyObject, Object, PlannedSecret, Target, also_allowed, no_policy,
-};
+use crate::authorize::saved::{PlannedSecret, no_policy};
+use crate::authorize::{Action, Authorized, Conditions, KeyObject, Object, Target, also_allowed};
 use crate::caller::{Answer, Caller};
+use crate::door::resource_id::KeyTarget;
 use crate::door::{Door, Plan, UseCase, View, Write};
 use crate::record::{OpenRecord, Shown};
 use crate::replicated::Replicated;
 use crate::secrets::{CreateSecret, PutResourcePolicy, PutSecretValue, new_arn, plan_value};
-use crate::shape::keys::KeyTarget;
 use crate::shape::{self, PutResourcePolicyRequest, PutSecretValueRequest};
+use crate::vault::SecretValue;
 
 /// An authorized recovery.
 pub(crate) struct Recovery {

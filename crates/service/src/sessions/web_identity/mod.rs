@@ -12,9 +12,18 @@ mod fetched;
 mod keys;
 mod reviewed;
 mod session_claims;
+impl Service {
+    /// Limits the places from which this node fetches the keys of identity providers to `sources`, none of which is the
+    /// cluster itself: `ports` are those of this node that are not in its membership. It is called once, before any
+    /// request.
+    pub fn fetch_keys_from(&self, sources: Destinations, ports: Vec<u16>) {
+        self.door.extension::<IdentityProviders>().limit(self.reach(sources, ports));
+    }
+}
+
 #[cfg(test)]
 mod tests;
-pub(super) mod token;
+pub(crate) mod token;
 
 use std::sync::Arc;
 
@@ -23,17 +32,20 @@ use futures_util::stream::FuturesUnordered;
 use state::{OidcProvider, State};
 use types::{AccountId, ApiError, ErrorCode, Principal, SessionName};
 
-use super::credentials::Beginning;
+use super::credentials::{Beginning, Begun, SessionAsked, begin};
 use super::sts::{assumed_role_user, policies, seconds};
-use super::{Begun, Federation, Holder, SessionAsked, begin};
+use super::{Federation, Holder};
 use crate::api::sessions::{AssumeRoleWithWebIdentityInput, AssumeRoleWithWebIdentityOutput};
 use crate::authenticate::must_be_bound;
-use crate::authorize::{Action, may_assume_with_web_identity};
+use crate::authorize::Action;
+use crate::authorize::web_identity::may_assume_with_web_identity;
 use crate::caller::{Answer, Caller};
 use crate::door::{Door, deadline};
+use crate::reach::Destinations;
 use crate::record::{OpenRecord, Shown};
 use crate::replicated::Replicated;
-use crate::shape::identity::{WebIdentityRequest, assume_role_with_web_identity};
+use crate::service::Service;
+use crate::shape::identity::sts::{WebIdentityRequest, assume_role_with_web_identity};
 
 pub(crate) use claim_keys::Claim;
 pub(crate) use fetched::IdentityProviders;
@@ -139,9 +151,9 @@ impl<R: Replicated> Door<R> {
     ) -> Result<(Arc<OidcProvider>, Vouched), ApiError> {
         // Only operators may reach services on a node's own machine.
         let may_be_here = state.is_first_account(provider.account);
-        let keys = self.identity_providers.keys(&provider, token.key(), may_be_here, seat).await?;
+        let keys = self.extension::<IdentityProviders>().keys(&provider, token.key(), may_be_here, seat).await?;
         let vouched = token.verify(&keys, &provider.facts.client_ids, self.clock.now())?;
-        self.identity_providers.review(&provider, &request.token, &vouched, may_be_here, seat).await?;
+        self.extension::<IdentityProviders>().review(&provider, &request.token, &vouched, may_be_here, seat).await?;
         Ok((provider, vouched))
     }
 

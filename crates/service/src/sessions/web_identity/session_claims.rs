@@ -9,7 +9,7 @@ use types::ApiError;
 
 use super::token::{echoed, invalid};
 use crate::api::TagInput;
-use crate::shape::identity::SessionAttributes;
+use crate::shape::identity::sts::SessionAttributes;
 
 const NAMESPACE: &str = "https://aws.amazon.com/";
 /// The prefix of a tag in the flattened format, which issuers without nested claims use.

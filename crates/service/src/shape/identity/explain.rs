@@ -6,10 +6,8 @@ use super::target::{Entity, IdentityRequest};
 use super::{ARN_CHARS, Constraints};
 use crate::api::identity::{ContextEntryInput, ExplainDecisionInput};
 use crate::authorize::Action;
+use crate::door::resource_id::{KeyTarget, SecretTarget, alias_arn, target};
 use crate::secrets::new_arn;
-use crate::shape::SecretTarget;
-use crate::shape::keys::{KeyTarget, alias_arn};
-use crate::shape::secrets::target;
 
 /// Characters of a name of an action, and of a resource. They are those of simulations.
 const ACTION_CHARS: std::ops::RangeInclusive<usize> = 3..=128;

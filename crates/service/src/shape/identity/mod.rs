@@ -18,7 +18,7 @@ mod oidc_providers;
 mod revoke;
 mod roles;
 mod simulate;
-mod sts;
+pub(crate) mod sts;
 mod tags;
 mod target;
 mod users;
@@ -78,11 +78,6 @@ pub(crate) use roles::{
 pub(crate) use simulate::{
     GivenPolicies, Simulated, get_account_summary, get_context_keys_for_custom_policy,
     get_context_keys_for_principal_policy, read_simulated, simulate_custom_policy, simulate_principal_policy,
-};
-pub(crate) use sts::{
-    AccessKeyInfoRequest, AssumeRoleRequest, CallerIdentityRequest, MfaCode, SessionAttributes, SessionLimits,
-    SessionTokenRequest, WebIdentityRequest, assume_role, assume_role_with_web_identity, get_access_key_info,
-    get_caller_identity, get_session_token, no_such_access_key,
 };
 pub(crate) use tags::{
     list_policy_tags, list_role_tags, list_user_tags, tag_policy, tag_role, tag_user, untag_policy, untag_role,

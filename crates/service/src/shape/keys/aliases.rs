@@ -2,8 +2,9 @@
 
 use types::{AliasName, ApiError, ErrorCode, Namespace, limits};
 
-use super::{Forms, KeyTarget, Page, no_alias, take_key_id, take_page};
+use super::{Forms, Page, take_key_id, take_page};
 use crate::api::keys::{CreateAliasInput, DeleteAliasInput, ListAliasesInput, UpdateAliasInput};
+use crate::door::resource_id::{KeyTarget, no_alias};
 use crate::shape::constraints::{Constraints, Pattern};
 
 const NO_PREFIX: &str = "Alias must start with the prefix \"alias/\". Please see \

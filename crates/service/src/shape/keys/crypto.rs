@@ -4,11 +4,12 @@ use std::ops::RangeInclusive;
 
 use types::{ApiError, ErrorCode, Namespace, Plaintext, limits};
 
-use super::{Context, Forms, KeyTarget, take_context, take_grant_tokens, take_key_id, unsupported};
+use super::{Context, Forms, take_context, take_grant_tokens, take_key_id, unsupported};
 use crate::api::keys::{
     DecryptInput, EncryptInput, GenerateDataKeyInput, GenerateDataKeyWithoutPlaintextInput, GenerateRandomInput,
     ReEncryptInput, RecipientInput,
 };
+use crate::door::resource_id::KeyTarget;
 use crate::shape::constraints::Constraints;
 
 const NO_ENCLAVES: &str = "Answers for enclaves are not available here.";

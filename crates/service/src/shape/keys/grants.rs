@@ -7,11 +7,12 @@ use std::sync::Arc;
 use state::{GrantConstraints, GrantId, GrantOperation, GrantTerms};
 use types::{ApiError, ErrorCode, Namespace, limits};
 
-use super::{Forms, KeyTarget, Page, take_context, take_grant_tokens, take_key_id, take_page, unsupported};
+use super::{Forms, Page, take_context, take_grant_tokens, take_key_id, take_page, unsupported};
 use crate::api::keys::{
     CreateGrantInput, GrantConstraintsInput, ListGrantsInput, ListRetirableGrantsInput, RetireGrantInput,
     RevokeGrantInput,
 };
+use crate::door::resource_id::KeyTarget;
 use crate::shape::constraints::{Constraints, Pattern};
 
 const NO_SERVICES: &str = "Grants for services of AWS are not available here.";

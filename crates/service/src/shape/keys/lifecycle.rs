@@ -5,14 +5,13 @@ use std::sync::Arc;
 use types::{ApiError, ErrorCode, Namespace, Tag, limits};
 
 use super::policies::{ReadPolicy, read, take_policy};
-use super::{
-    Forms, KeyRequest, KeyTarget, Page, check_tags, take_grant_tokens, take_key_id, take_page, take_tags, unsupported,
-};
+use super::{Forms, KeyRequest, Page, check_tags, take_grant_tokens, take_key_id, take_page, take_tags, unsupported};
 use crate::api::keys::{
     CancelKeyDeletionInput, CreateKeyInput, DescribeKeyInput, DisableKeyInput, DisableKeyRotationInput, EnableKeyInput,
     EnableKeyRotationInput, GetKeyRotationStatusInput, ListKeyRotationsInput, ListKeysInput, ListResourceTagsInput,
     RotateKeyOnDemandInput, ScheduleKeyDeletionInput, TagResourceInput, UntagResourceInput, UpdateKeyDescriptionInput,
 };
+use crate::door::resource_id::KeyTarget;
 use crate::shape::constraints::{Constraints, Pattern};
 
 const TWO_SPECS: &str =

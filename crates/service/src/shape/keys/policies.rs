@@ -5,8 +5,9 @@ use std::sync::Arc;
 use policy::{Kind, Malformed, Policy};
 use types::{ApiError, ErrorCode, Namespace, limits};
 
-use super::{Forms, KeyTarget, Page, take_key_id, take_page};
+use super::{Forms, Page, take_key_id, take_page};
 use crate::api::keys::{GetKeyPolicyInput, ListKeyPoliciesInput, PutKeyPolicyInput};
+use crate::door::resource_id::KeyTarget;
 use crate::shape::constraints::{Constraints, Pattern};
 
 /// The only name that a policy of a key has.

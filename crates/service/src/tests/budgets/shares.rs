@@ -12,8 +12,9 @@ use crate::api::CreateSecretInput;
 use crate::api::console::SearchSecretsInput;
 use crate::api::login_profiles::{CreateLoginProfileInput, UpdateLoginProfileInput};
 use crate::authorize::Action;
+use crate::backups::BackupState;
 use crate::caller::{Caller, Credential};
-use crate::console::SearchSecrets;
+use crate::console::{Hashing, SearchSecrets, Searches};
 use crate::door::Call;
 use crate::secrets::CreateSecret;
 use crate::tests::people::People;
@@ -42,7 +43,7 @@ async fn wrong_passwords_of_one_source_do_not_block_another() {
     people.allow("*", "*");
     world.door.create_login_profile(&world.caller, login_profile()).await.unwrap();
 
-    let slots = world.door.hashing.occupy([192, 0, 2, 1].into());
+    let slots = world.door.extension::<Hashing>().occupy([192, 0, 2, 1].into());
     let mut flood = Vec::new();
     let rejection = loop {
         let mut guess = Box::pin(sign_in(world, 1, "nobody"));
@@ -63,7 +64,7 @@ async fn wrong_passwords_of_one_source_do_not_block_another() {
 async fn password_is_not_hashed_for_an_unauthorized_caller() {
     let people = People::new();
     let door = &people.world.door;
-    let _slots = door.hashing.occupy([192, 0, 2, 1].into());
+    let _slots = door.extension::<Hashing>().occupy([192, 0, 2, 1].into());
     let update = UpdateLoginProfileInput { user_name: text("ann"), password: bytes(PASSWORD), ..Default::default() };
     let created = door.create_login_profile(&people.ann, login_profile()).map(|result| result.map(drop));
     let updated = door.update_login_profile(&people.ann, update).map(|result| result.map(drop));
@@ -78,14 +79,15 @@ async fn password_is_not_hashed_for_an_unauthorized_caller() {
 async fn searches_of_one_account_do_not_block_another() {
     let world = World::new();
     let greedy = "999999999999".parse().unwrap();
-    let _slots: Vec<_> = std::iter::from_fn(|| world.door.searches.0.try_acquire(greedy, 1).ok()).collect();
+    let _slots: Vec<_> =
+        std::iter::from_fn(|| world.door.extension::<Searches>().0.try_acquire(greedy, 1).ok()).collect();
     world.read::<SearchSecrets>(SearchSecretsInput { words: text("db"), ..Default::default() }).await.unwrap();
 }
 
 #[test]
 fn backup_search_of_one_principal_does_not_block_another() {
     let world = World::new();
-    let begin = |principal: String| world.door.backup_searches.try_acquire(Some(principal), 1);
+    let begin = |principal: String| world.door.extension::<BackupState>().searches.try_acquire(Some(principal), 1);
     let _running = begin("operator".to_owned()).unwrap();
     assert!(begin("operator".to_owned()).is_err());
     assert!(begin(Principal::Root(account()).arn()).is_ok());

@@ -15,7 +15,7 @@ use crate::api::keys::{DisableKeyInput, ScheduleKeyDeletionInput};
 use crate::api::sessions::AssumeRoleInput;
 use crate::identity::{AttachUserPolicy, CreateVirtualMFADevice, EnableMFADevice};
 use crate::keys::{DisableKey, ScheduleKeyDeletion};
-use crate::sessions::AssumeRole;
+use crate::sessions::sts::AssumeRole;
 use crate::tests::people::{People, USER_SECRET};
 use crate::tests::sign_in::{PASSWORD, TIMES, access_key, give_password, password, people, sign_in};
 use crate::tests::world::{START, text};

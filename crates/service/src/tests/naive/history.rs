@@ -16,13 +16,14 @@ use super::invariants::{
 };
 use super::model::{DAY_MS, Model, Refusal, Value, Version};
 use crate::api::{
-    CreateSecretInput, DeleteSecretInput, GetSecretValueOutput, PutSecretValueInput, RestoreSecretInput, SecretValue,
-    TagInput, TagResourceInput, UntagResourceInput, UpdateSecretInput, UpdateSecretVersionStageInput,
+    CreateSecretInput, DeleteSecretInput, GetSecretValueOutput, PutSecretValueInput, RestoreSecretInput, TagInput,
+    TagResourceInput, UntagResourceInput, UpdateSecretInput, UpdateSecretVersionStageInput,
 };
 use crate::secrets::{
     CreateSecret, DeleteSecret, PutSecretValue, RestoreSecret, TagResource, UntagResource, UpdateSecret,
     UpdateSecretVersionStage,
 };
+use crate::vault::SecretValue;
 
 const HOUR_MS: u64 = DAY_MS / 24;
 /// The second looks like an ARN's end, the third is no name.

@@ -8,7 +8,6 @@ use types::{ApiError, Plaintext};
 use super::Things;
 use crate::api::console::{DescribeSecretHistoryInput, ExplainOwnAccessInput, ListAllowedPrincipalsInput};
 use crate::api::identity::*;
-use crate::api::keys;
 use crate::api::keys::*;
 use crate::api::login_profiles::{DeleteLoginProfileInput, GetLoginProfileInput};
 use crate::api::monitoring::{
@@ -26,7 +25,7 @@ use crate::api::{
     PutResourcePolicyInput, PutSecretValueInput, RemoveRegionsFromReplicationInput, ReplicaRegionInput,
     ReplicateSecretToRegionsInput, RestoreSecretInput, RotateSecretInput, StopReplicationToReplicaInput, TagInput,
     TagResourceInput, UntagResourceInput, UpdateSecretInput, UpdateSecretVersionStageInput,
-    ValidateResourcePolicyInput,
+    ValidateResourcePolicyInput, keys,
 };
 use crate::caller::Caller;
 use crate::door::UseCase;
@@ -231,8 +230,8 @@ matrix! {
     write s::StopReplicationToReplica: StopReplicationToReplicaInput { secret_id: SECRET };
     read s::AssociateCrossAccountReplica: AssociateCrossAccountReplicaInput { secret_id: SECRET, cross_account_replica_arn: SECRET };
     read s::DisassociateCrossAccountReplica: DisassociateCrossAccountReplicaInput { secret_id: SECRET, cross_account_replica_arn: SECRET };
-    write s::RotateSecret: RotateSecretInput { secret_id: SECRET, client_request_token: TOKEN };
-    write s::CancelRotateSecret: CancelRotateSecretInput { secret_id: SECRET };
+    write s::rotation::RotateSecret: RotateSecretInput { secret_id: SECRET, client_request_token: TOKEN };
+    write s::rotation::CancelRotateSecret: CancelRotateSecretInput { secret_id: SECRET };
 
     write k::CreateKey: CreateKeyInput { policy: OPENED } made;
     read k::DescribeKey: DescribeKeyInput { key_id: KEY };
@@ -380,8 +379,8 @@ matrix! {
     read i::ListOpenIDConnectProviderTags: ListOpenIDConnectProviderTagsInput { open_id_connect_provider_arn: PROVIDER };
     write i::RevokeRoleSessions: RevokeRoleSessionsInput { role_name: ROLE };
     write i::RevokeUserSessions: RevokeUserSessionsInput { user_name: USER };
-    write sessions::AssumeRole: AssumeRoleInput { role_arn: ROLE_ARN, role_session_name: INLINE };
-    read sessions::GetAccessKeyInfo: GetAccessKeyInfoInput { access_key_id: ACCESS_KEY };
+    write sessions::sts::AssumeRole: AssumeRoleInput { role_arn: ROLE_ARN, role_session_name: INLINE };
+    read sessions::sts::GetAccessKeyInfo: GetAccessKeyInfoInput { access_key_id: ACCESS_KEY };
 
     read c::GetLoginProfile: GetLoginProfileInput { user_name: USER } made;
     write c::DeleteLoginProfile: DeleteLoginProfileInput { user_name: USER };

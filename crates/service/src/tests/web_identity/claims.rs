@@ -19,7 +19,7 @@ use crate::identity::{
     AddClientIDToOpenIDConnectProvider, CreateRole, ExplainDecision, PutRolePolicy, UpdateAssumeRolePolicy,
 };
 use crate::secrets::GetSecretValue;
-use crate::sessions::AssumeRole;
+use crate::sessions::sts::AssumeRole;
 use crate::tests::people::People;
 use crate::tests::world::{START, Signed, caller, text};
 

@@ -1,0 +1,86 @@
+//! Assembles the service. This is the only module that knows the runtime state of every feature.
+
+use std::sync::{Arc, OnceLock};
+
+use audit::Trail;
+use consensus::{Clock, Replica};
+use key_service::Barrier;
+use types::Region;
+
+use crate::backups::BackupState;
+use crate::console::{ConsolePlace, Hashing, Load, Searches};
+use crate::door::Door;
+use crate::intake::Intake;
+use crate::monitoring::Monitor;
+use crate::reads::RelaxedReads;
+use crate::record::Recorder;
+use crate::replicated::Replicated;
+use crate::rotations::runtime::RotationState;
+use crate::sealing::{KeyCustody, Providers};
+use crate::secrets::DateOrders;
+use crate::service::Service;
+use crate::sessions::web_identity::IdentityProviders;
+use crate::throttle::ServiceLimits;
+use crate::touch::Touches;
+use crate::watch::Watchers;
+
+impl Service {
+    /// Builds the service over a running replica, and has it work on keys whenever the replica leads. The first of the
+    /// regions is the default one.
+    #[expect(clippy::too_many_arguments, reason = "it is called once, by what puts a node together")]
+    pub fn new(
+        replica: Replica,
+        barrier: Arc<Barrier>,
+        custody: Arc<dyn KeyCustody>,
+        regions: Vec<Region>,
+        clock: Arc<dyn Clock>,
+        recorder: Arc<dyn Recorder>,
+        limits: ServiceLimits,
+        relaxed_reads: RelaxedReads,
+        trail: Arc<dyn Trail>,
+    ) -> Self {
+        let mut door = new_pipeline(replica, barrier, regions, clock, recorder, limits, relaxed_reads);
+        door.extensions.insert(Providers::new(custody.clone()));
+        door.is_sealed = Box::new(move || custody.is_sealed());
+        door.recording.trail = trail;
+        door.recording.unsealed();
+        let door = Arc::new(door);
+        let witness = Arc::downgrade(&door);
+        door.replicated.witness_purges(move |purged| {
+            if let Some(door) = witness.upgrade() {
+                door.recording.purged(purged);
+            }
+        });
+        tasks::spawn(crate::record::keep(Arc::downgrade(&door)));
+        tasks::spawn(crate::keys::work::run(Arc::downgrade(&door)));
+        Self { door, intake: Intake::default() }
+    }
+}
+
+/// Creates a pipeline and registers the runtime state of the features with it.
+pub(crate) fn new_pipeline<R: Replicated + Clone + 'static>(
+    replicated: R,
+    barrier: Arc<Barrier>,
+    regions: Vec<Region>,
+    clock: Arc<dyn Clock>,
+    recorder: Arc<dyn Recorder>,
+    limits: ServiceLimits,
+    relaxed_reads: RelaxedReads,
+) -> Door<R> {
+    let mut door = Door::new(replicated.clone(), barrier.clone(), regions, clock, recorder, limits, relaxed_reads);
+    let extensions = &mut door.extensions;
+    extensions.insert::<Arc<Touches>>(Touches::new(replicated));
+    extensions.insert(DateOrders::default());
+    extensions.insert(Arc::<Watchers>::default());
+    extensions.insert(IdentityProviders::new(barrier));
+    extensions.insert(RotationState::default());
+    extensions.insert(BackupState::default());
+    // Set by `Service::monitor`.
+    extensions.insert(OnceLock::<Monitor>::new());
+    // Set if the node serves the console.
+    extensions.insert(OnceLock::<ConsolePlace>::new());
+    extensions.insert(Hashing::default());
+    extensions.insert(Load::default());
+    extensions.insert(Searches::default());
+    door
+}
