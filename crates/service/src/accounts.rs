@@ -5,8 +5,8 @@ use state::{Account, AccountChange, AccountState, Applied, ChangeAccount, Comman
 use types::{AccessKeyId, AccountId, ApiError, Namespace, Plaintext, Timestamp, limits};
 
 use crate::api::accounts::{CloseAccountInput, CreateAccountInput, ListAccountsInput, ReopenAccountInput};
-use crate::authorize::{Action, Authorized};
-use crate::declare::no_resource;
+use crate::authorize::Authorized;
+use crate::declare::{no_resource, use_case};
 use crate::door::{Plan, Read, UseCase, View, Write};
 use crate::record::administration;
 use crate::shape::constraints::Constraints;
@@ -32,9 +32,6 @@ pub(crate) struct AccountDescription {
     pub(crate) window_ends: Option<Timestamp>,
 }
 
-/// Makes an account with a root of its own, whose access key is shown in the answer and never again.
-pub(crate) struct CreateAccount;
-
 /// CreateAccount, parsed.
 #[derive(Debug)]
 pub(crate) struct CreateAccountRequest {
@@ -53,20 +50,18 @@ pub(crate) struct CreateAccountOutput {
     pub(crate) secret_access_key: Plaintext,
 }
 
-impl UseCase for CreateAccount {
-    type Input = CreateAccountInput;
-    type Request = CreateAccountRequest;
-    type Output = CreateAccountOutput;
-    const ACTION: Action = Action::CreateAccount;
+use_case! {
+    /// Makes an account with a root of its own, whose access key is shown in the answer and never again.
+    CreateAccount(CreateAccountInput => CreateAccountRequest) -> CreateAccountOutput = parse_create_account;
+}
 
-    fn parse(input: Self::Input, _: &Namespace) -> Result<Self::Request, ApiError> {
-        let mut constraints = Constraints::default();
-        let name = constraints.required("name", input.name, limits::ACCOUNT_NAME_CHARS);
-        let id = input.account_id.map(|id| take_id(&mut constraints, Some(id)));
-        constraints.finish()?;
-        let id = id.unwrap_or_else(draw_id);
-        Ok(CreateAccountRequest { id: there(id)?, name, root_key: NewAccessKey::draw()? })
-    }
+fn parse_create_account(input: CreateAccountInput, _: &Namespace) -> Result<CreateAccountRequest, ApiError> {
+    let mut constraints = Constraints::default();
+    let name = constraints.required("name", input.name, limits::ACCOUNT_NAME_CHARS);
+    let id = input.account_id.map(|id| take_id(&mut constraints, Some(id)));
+    constraints.finish()?;
+    let id = id.unwrap_or_else(draw_id);
+    Ok(CreateAccountRequest { id: there(id)?, name, root_key: NewAccessKey::draw()? })
 }
 
 impl Write for CreateAccount {
@@ -90,9 +85,6 @@ impl Write for CreateAccount {
     }
 }
 
-/// Lists the accounts of tenants, those that were purged too.
-pub(crate) struct ListAccounts;
-
 /// ListAccounts, parsed.
 #[derive(Debug)]
 pub(crate) struct ListAccountsRequest {
@@ -109,19 +101,17 @@ pub(crate) struct ListAccountsOutput {
     pub(crate) marker: Option<String>,
 }
 
-impl UseCase for ListAccounts {
-    type Input = ListAccountsInput;
-    type Request = ListAccountsRequest;
-    type Output = ListAccountsOutput;
-    const ACTION: Action = Action::ListAccounts;
+use_case! {
+    /// Lists the accounts of tenants, those that were purged too.
+    ListAccounts(ListAccountsInput => ListAccountsRequest) -> ListAccountsOutput = parse_list_accounts;
+}
 
-    fn parse(input: Self::Input, _: &Namespace) -> Result<Self::Request, ApiError> {
-        let mut constraints = Constraints::default();
-        let limit = constraints.number("maxItems", input.max_items, PAGE).unwrap_or(*PAGE.end());
-        let after = input.marker.and_then(|marker| take_number(&mut constraints, "marker", &marker));
-        constraints.finish()?;
-        Ok(ListAccountsRequest { limit: usize::try_from(limit).unwrap_or(1), after })
-    }
+fn parse_list_accounts(input: ListAccountsInput, _: &Namespace) -> Result<ListAccountsRequest, ApiError> {
+    let mut constraints = Constraints::default();
+    let limit = constraints.number("maxItems", input.max_items, PAGE).unwrap_or(*PAGE.end());
+    let after = input.marker.and_then(|marker| take_number(&mut constraints, "marker", &marker));
+    constraints.finish()?;
+    Ok(ListAccountsRequest { limit: usize::try_from(limit).unwrap_or(1), after })
 }
 
 impl Read for ListAccounts {
@@ -133,9 +123,6 @@ impl Read for ListAccounts {
     }
 }
 
-/// Closes an account: every node refuses all its credentials from then on.
-pub(crate) struct CloseAccount;
-
 /// CloseAccount, parsed.
 #[derive(Debug)]
 pub(crate) struct CloseAccountRequest {
@@ -143,20 +130,18 @@ pub(crate) struct CloseAccountRequest {
     window_days: u32,
 }
 
-impl UseCase for CloseAccount {
-    type Input = CloseAccountInput;
-    type Request = CloseAccountRequest;
-    type Output = AccountDescription;
-    const ACTION: Action = Action::CloseAccount;
+use_case! {
+    /// Closes an account: every node refuses all its credentials from then on.
+    CloseAccount(CloseAccountInput => CloseAccountRequest) -> AccountDescription = parse_close_account;
+}
 
-    fn parse(input: Self::Input, _: &Namespace) -> Result<Self::Request, ApiError> {
-        let mut constraints = Constraints::default();
-        let id = take_id(&mut constraints, input.account_id);
-        let days = constraints.number("windowInDays", input.window_in_days, limits::ACCOUNT_WINDOW_DAYS);
-        constraints.finish()?;
-        let days = days.and_then(|days| u32::try_from(days).ok());
-        Ok(CloseAccountRequest { id: there(id)?, window_days: days.unwrap_or(limits::DEFAULT_ACCOUNT_WINDOW_DAYS) })
-    }
+fn parse_close_account(input: CloseAccountInput, _: &Namespace) -> Result<CloseAccountRequest, ApiError> {
+    let mut constraints = Constraints::default();
+    let id = take_id(&mut constraints, input.account_id);
+    let days = constraints.number("windowInDays", input.window_in_days, limits::ACCOUNT_WINDOW_DAYS);
+    constraints.finish()?;
+    let days = days.and_then(|days| u32::try_from(days).ok());
+    Ok(CloseAccountRequest { id: there(id)?, window_days: days.unwrap_or(limits::DEFAULT_ACCOUNT_WINDOW_DAYS) })
 }
 
 impl Write for CloseAccount {
@@ -172,27 +157,22 @@ impl Write for CloseAccount {
     }
 }
 
-/// Opens an account again, with all that it had.
-pub(crate) struct ReopenAccount;
-
 /// ReopenAccount, parsed.
 #[derive(Debug)]
 pub(crate) struct ReopenAccountRequest {
     id: AccountId,
 }
 
-impl UseCase for ReopenAccount {
-    type Input = ReopenAccountInput;
-    type Request = ReopenAccountRequest;
-    type Output = AccountDescription;
-    const ACTION: Action = Action::ReopenAccount;
+use_case! {
+    /// Opens an account again, with all that it had.
+    ReopenAccount(ReopenAccountInput => ReopenAccountRequest) -> AccountDescription = parse_reopen_account;
+}
 
-    fn parse(input: Self::Input, _: &Namespace) -> Result<Self::Request, ApiError> {
-        let mut constraints = Constraints::default();
-        let id = take_id(&mut constraints, input.account_id);
-        constraints.finish()?;
-        Ok(ReopenAccountRequest { id: there(id)? })
-    }
+fn parse_reopen_account(input: ReopenAccountInput, _: &Namespace) -> Result<ReopenAccountRequest, ApiError> {
+    let mut constraints = Constraints::default();
+    let id = take_id(&mut constraints, input.account_id);
+    constraints.finish()?;
+    Ok(ReopenAccountRequest { id: there(id)? })
 }
 
 impl Write for ReopenAccount {

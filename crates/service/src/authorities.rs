@@ -18,8 +18,8 @@ use state::{
 use types::{ApiError, ErrorCode, Namespace, NodeId, Timestamp, limits};
 
 use crate::api::cluster::{DropAuthorityInput, ListCertificatesInput, SetAuthorityInput, SetClientAuthorityInput};
-use crate::authorize::{Action, Authorized};
-use crate::declare::no_resource;
+use crate::authorize::Authorized;
+use crate::declare::{no_resource, use_case};
 use crate::door::{Plan, Read, UseCase, View, Write};
 use crate::record::administration;
 
@@ -101,22 +101,14 @@ answers! {
 
 const ROLES: [AuthorityRole; 2] = [AuthorityRole::Node, AuthorityRole::Server];
 
-/// Shows the certificates of all members. It is refused below the level from which members report them.
-pub(crate) struct ListCertificates;
-
 /// The request to do so.
 #[derive(Debug)]
 pub(crate) struct ListCertificatesRequest;
 
-impl UseCase for ListCertificates {
-    type Input = ListCertificatesInput;
-    type Request = ListCertificatesRequest;
-    type Output = ListCertificatesOutput;
-    const ACTION: Action = Action::DescribeCluster;
-
-    fn parse(_: Self::Input, _: &Namespace) -> Result<Self::Request, ApiError> {
-        Ok(ListCertificatesRequest)
-    }
+use_case! {
+    /// Shows the certificates of all members. It is refused below the level from which members report them.
+    ListCertificates(ListCertificatesInput => ListCertificatesRequest) -> ListCertificatesOutput
+        = |_, _| Ok(ListCertificatesRequest), action = DescribeCluster;
 }
 
 impl Read for ListCertificates {
@@ -194,9 +186,6 @@ fn not_reported(subject: &str) -> ApiError {
     ApiError::new(ErrorCode::InvalidRequest, message)
 }
 
-/// Gives the cluster an authority: the first one of its role, or the next one.
-pub(crate) struct SetAuthority;
-
 /// SetAuthority, parsed.
 #[derive(Debug)]
 pub(crate) struct SetAuthorityRequest {
@@ -204,22 +193,19 @@ pub(crate) struct SetAuthorityRequest {
     authority: CertificateAuthority,
 }
 
-impl UseCase for SetAuthority {
-    type Input = SetAuthorityInput;
-    type Request = SetAuthorityRequest;
-    type Output = ();
-    const ACTION: Action = Action::SetAuthority;
+use_case! {
+    /// Gives the cluster an authority: the first one of its role, or the next one.
+    SetAuthority(SetAuthorityInput => SetAuthorityRequest) -> () = parse_set_authority;
+}
 
-    fn parse(input: Self::Input, _: &Namespace) -> Result<Self::Request, ApiError> {
-        let role = role(input.authority.as_deref())?;
-        let key = input.private_key.map(|key| String::from_utf8_lossy(key.expose_secret()).into_owned());
-        let key = PrivateKeyPem::new(key.unwrap_or_default());
-        let certificate = input.certificate.filter(|text| text.len() <= limits::AUTHORITY_BYTES).unwrap_or_default();
-        let authority = CertificateAuthority::from_pem(&certificate, key);
-        let authority =
-            authority.map_err(|error| ApiError::validation(format!("The authority is refused: {error}.")))?;
-        Ok(SetAuthorityRequest { role, authority })
-    }
+fn parse_set_authority(input: SetAuthorityInput, _: &Namespace) -> Result<SetAuthorityRequest, ApiError> {
+    let role = role(input.authority.as_deref())?;
+    let key = input.private_key.map(|key| String::from_utf8_lossy(key.expose_secret()).into_owned());
+    let key = PrivateKeyPem::new(key.unwrap_or_default());
+    let certificate = input.certificate.filter(|text| text.len() <= limits::AUTHORITY_BYTES).unwrap_or_default();
+    let authority = CertificateAuthority::from_pem(&certificate, key);
+    let authority = authority.map_err(|error| ApiError::validation(format!("The authority is refused: {error}.")))?;
+    Ok(SetAuthorityRequest { role, authority })
 }
 
 impl Write for SetAuthority {
@@ -293,24 +279,16 @@ fn certified_by_present(
     })
 }
 
-/// Ends the trust in the authority before the present one.
-pub(crate) struct DropAuthority;
-
 /// DropAuthority, parsed.
 #[derive(Debug)]
 pub(crate) struct DropAuthorityRequest {
     role: AuthorityRole,
 }
 
-impl UseCase for DropAuthority {
-    type Input = DropAuthorityInput;
-    type Request = DropAuthorityRequest;
-    type Output = ();
-    const ACTION: Action = Action::DropAuthority;
-
-    fn parse(input: Self::Input, _: &Namespace) -> Result<Self::Request, ApiError> {
-        Ok(DropAuthorityRequest { role: role(input.authority.as_deref())? })
-    }
+use_case! {
+    /// Ends the trust in the authority before the present one.
+    DropAuthority(DropAuthorityInput => DropAuthorityRequest) -> ()
+        = |input, _| Ok(DropAuthorityRequest { role: role(input.authority.as_deref())? });
 }
 
 impl Write for DropAuthority {
@@ -329,9 +307,6 @@ impl Write for DropAuthority {
     }
 }
 
-/// Begins or ends the trust in an authority of clients.
-pub(crate) struct SetClientAuthority;
-
 /// SetClientAuthority, parsed.
 #[derive(Debug)]
 pub(crate) struct SetClientAuthorityRequest {
@@ -341,18 +316,19 @@ pub(crate) struct SetClientAuthorityRequest {
 
 no_resource!(ListCertificatesRequest, SetAuthorityRequest, DropAuthorityRequest, SetClientAuthorityRequest);
 
-impl UseCase for SetClientAuthority {
-    type Input = SetClientAuthorityInput;
-    type Request = SetClientAuthorityRequest;
-    type Output = ();
-    const ACTION: Action = Action::SetClientAuthority;
+use_case! {
+    /// Begins or ends the trust in an authority of clients.
+    SetClientAuthority(SetClientAuthorityInput => SetClientAuthorityRequest) -> () = parse_set_client_authority;
+}
 
-    fn parse(input: Self::Input, _: &Namespace) -> Result<Self::Request, ApiError> {
-        let certificate = only_certificate(input.certificate.as_deref())?;
-        pki::must_be_authority(&certificate)
-            .map_err(|error| ApiError::validation(format!("The authority is refused: {error}.")))?;
-        Ok(SetClientAuthorityRequest { certificate, trusted: input.trusted.unwrap_or_default() })
-    }
+fn parse_set_client_authority(
+    input: SetClientAuthorityInput,
+    _: &Namespace,
+) -> Result<SetClientAuthorityRequest, ApiError> {
+    let certificate = only_certificate(input.certificate.as_deref())?;
+    pki::must_be_authority(&certificate)
+        .map_err(|error| ApiError::validation(format!("The authority is refused: {error}.")))?;
+    Ok(SetClientAuthorityRequest { certificate, trusted: input.trusted.unwrap_or_default() })
 }
 
 impl Write for SetClientAuthority {

@@ -43,7 +43,7 @@ use crate::api::backups::{
 use crate::authorize::{Action, Authorized, authorize};
 use crate::caller::Caller;
 use crate::cluster::OfCluster;
-use crate::declare::no_resource;
+use crate::declare::{no_resource, use_case};
 use crate::door::resource_id::SecretTarget;
 use crate::door::{Plan, Read, UseCase, View, Write, deadline};
 use crate::reach::{Destinations, Reach};
@@ -245,18 +245,9 @@ answers! {
     }
 }
 
-/// Shows the schedule.
-pub(crate) struct DescribeBackups;
-
-impl UseCase for DescribeBackups {
-    type Input = DescribeBackupsInput;
-    type Request = OfCluster;
-    type Output = DescribeBackupsOutput;
-    const ACTION: Action = Action::DescribeBackups;
-
-    fn parse(_: Self::Input, _: &Namespace) -> Result<Self::Request, ApiError> {
-        Ok(OfCluster)
-    }
+use_case! {
+    /// Shows the schedule.
+    DescribeBackups(DescribeBackupsInput => OfCluster) -> DescribeBackupsOutput = |_, _| Ok(OfCluster);
 }
 
 impl Read for DescribeBackups {
@@ -269,18 +260,9 @@ impl Read for DescribeBackups {
     }
 }
 
-/// Lists the backups where the schedule puts them.
-pub(crate) struct ListBackups;
-
-impl UseCase for ListBackups {
-    type Input = ListBackupsInput;
-    type Request = OfCluster;
-    type Output = ListBackupsOutput;
-    const ACTION: Action = Action::DescribeBackups;
-
-    fn parse(_: Self::Input, _: &Namespace) -> Result<Self::Request, ApiError> {
-        Ok(OfCluster)
-    }
+use_case! {
+    /// Lists the backups where the schedule puts them.
+    ListBackups(ListBackupsInput => OfCluster) -> ListBackupsOutput = |_, _| Ok(OfCluster), action = DescribeBackups;
 }
 
 impl Administration for ListBackups {
@@ -302,24 +284,16 @@ impl Administration for ListBackups {
     }
 }
 
-/// Gives the keyring for a backup of the cluster.
-pub(crate) struct RewrapBackup;
-
 /// RewrapBackup, parsed.
 #[derive(Debug)]
 pub(crate) struct RewrapBackupRequest {
     front: Vec<u8>,
 }
 
-impl UseCase for RewrapBackup {
-    type Input = RewrapBackupInput;
-    type Request = RewrapBackupRequest;
-    type Output = RewrapBackupOutput;
-    const ACTION: Action = Action::RewrapBackup;
-
-    fn parse(input: Self::Input, _: &Namespace) -> Result<Self::Request, ApiError> {
-        Ok(RewrapBackupRequest { front: input.front.unwrap_or_default() })
-    }
+use_case! {
+    /// Gives the keyring for a backup of the cluster.
+    RewrapBackup(RewrapBackupInput => RewrapBackupRequest) -> RewrapBackupOutput
+        = |input, _| Ok(RewrapBackupRequest { front: input.front.unwrap_or_default() });
 }
 
 impl Administration for RewrapBackup {
@@ -348,9 +322,6 @@ impl Administration for RewrapBackup {
     }
 }
 
-/// Has the cluster make backups by itself.
-pub(crate) struct PutBackupSchedule;
-
 /// SetBackupSchedule, parsed.
 #[derive(Debug)]
 pub(crate) struct SetBackupScheduleRequest {
@@ -359,23 +330,22 @@ pub(crate) struct SetBackupScheduleRequest {
     credentials: Option<SecretTarget>,
 }
 
-/// Ends the schedule.
-pub(crate) struct RemoveBackupSchedule;
-
 no_resource!(RewrapBackupRequest, SetBackupScheduleRequest);
 
-impl UseCase for PutBackupSchedule {
-    type Input = SetBackupScheduleInput;
-    type Request = SetBackupScheduleRequest;
-    type Output = ();
-    const ACTION: Action = Action::SetBackupSchedule;
+use_case! {
+    /// Has the cluster make backups by itself.
+    PutBackupSchedule(SetBackupScheduleInput => SetBackupScheduleRequest) -> () = parse_put_backup_schedule,
+        action = SetBackupSchedule;
+}
 
-    fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError> {
-        let mut input = input.schedule.unwrap_or_default();
-        let credentials =
-            input.credentials_secret.take().map(|id| crate::door::resource_id::secret_target(Some(id), namespace));
-        Ok(SetBackupScheduleRequest { terms: terms(input)?, credentials: credentials.transpose()? })
-    }
+fn parse_put_backup_schedule(
+    input: SetBackupScheduleInput,
+    namespace: &Namespace,
+) -> Result<SetBackupScheduleRequest, ApiError> {
+    let mut input = input.schedule.unwrap_or_default();
+    let credentials =
+        input.credentials_secret.take().map(|id| crate::door::resource_id::secret_target(Some(id), namespace));
+    Ok(SetBackupScheduleRequest { terms: terms(input)?, credentials: credentials.transpose()? })
 }
 
 impl Write for PutBackupSchedule {
@@ -398,15 +368,9 @@ impl Write for PutBackupSchedule {
     }
 }
 
-impl UseCase for RemoveBackupSchedule {
-    type Input = RemoveBackupScheduleInput;
-    type Request = OfCluster;
-    type Output = ();
-    const ACTION: Action = Action::RemoveBackupSchedule;
-
-    fn parse(_: Self::Input, _: &Namespace) -> Result<Self::Request, ApiError> {
-        Ok(OfCluster)
-    }
+use_case! {
+    /// Ends the schedule.
+    RemoveBackupSchedule(RemoveBackupScheduleInput => OfCluster) -> () = |_, _| Ok(OfCluster);
 }
 
 impl Write for RemoveBackupSchedule {

@@ -9,10 +9,9 @@ use crate::administration::Administration;
 use crate::api::cluster::{
     AddNodeInput, CheckpointInput, DigestInput, RemoveNodeInput, StatusInput, TransferLeaderInput,
 };
-use crate::authorize::{Action, Authorized};
+use crate::authorize::Authorized;
 use crate::backups::BackupStatus;
-use crate::declare::no_resource;
-use crate::door::UseCase;
+use crate::declare::{no_resource, use_case};
 use crate::service::Service;
 use crate::shape::constraints::Constraints;
 
@@ -184,12 +183,6 @@ const fn role_name(role: Role) -> &'static str {
     }
 }
 
-/// The status of every member, which shows nothing of any secret.
-///
-/// The status is for times of trouble, so it is answered without a quorum too, by the identities in this node's own
-/// state.
-pub(crate) struct DescribeCluster;
-
 /// A request that names nothing.
 #[derive(Debug)]
 pub(crate) struct OfCluster;
@@ -215,15 +208,12 @@ pub(crate) struct TransferLeaderRequest {
 
 no_resource!(OfCluster, AddNodeRequest, RemoveNodeRequest, TransferLeaderRequest);
 
-impl UseCase for DescribeCluster {
-    type Input = StatusInput;
-    type Request = OfCluster;
-    type Output = ClusterStatus;
-    const ACTION: Action = Action::DescribeCluster;
-
-    fn parse(_: Self::Input, _: &Namespace) -> Result<Self::Request, ApiError> {
-        Ok(OfCluster)
-    }
+use_case! {
+    /// The status of every member, which shows nothing of any secret.
+    ///
+    /// The status is for times of trouble, so it is answered without a quorum too, by the identities in this node's own
+    /// state.
+    DescribeCluster(StatusInput => OfCluster) -> ClusterStatus = |_, _| Ok(OfCluster);
 }
 
 impl Administration for DescribeCluster {
@@ -263,18 +253,9 @@ impl Administration for DescribeCluster {
     }
 }
 
-/// Writes a checkpoint on every member.
-pub(crate) struct CheckpointCluster;
-
-impl UseCase for CheckpointCluster {
-    type Input = CheckpointInput;
-    type Request = OfCluster;
-    type Output = CheckpointOutput;
-    const ACTION: Action = Action::CheckpointCluster;
-
-    fn parse(_: Self::Input, _: &Namespace) -> Result<Self::Request, ApiError> {
-        Ok(OfCluster)
-    }
+use_case! {
+    /// Writes a checkpoint on every member.
+    CheckpointCluster(CheckpointInput => OfCluster) -> CheckpointOutput = |_, _| Ok(OfCluster);
 }
 
 impl Administration for CheckpointCluster {
@@ -296,18 +277,9 @@ impl Administration for CheckpointCluster {
     }
 }
 
-/// Computes the digest of every member's state.
-pub(crate) struct DigestCluster;
-
-impl UseCase for DigestCluster {
-    type Input = DigestInput;
-    type Request = OfCluster;
-    type Output = DigestOutput;
-    const ACTION: Action = Action::DigestCluster;
-
-    fn parse(_: Self::Input, _: &Namespace) -> Result<Self::Request, ApiError> {
-        Ok(OfCluster)
-    }
+use_case! {
+    /// Computes the digest of every member's state.
+    DigestCluster(DigestInput => OfCluster) -> DigestOutput = |_, _| Ok(OfCluster);
 }
 
 impl Administration for DigestCluster {
@@ -322,27 +294,22 @@ impl Administration for DigestCluster {
     }
 }
 
-/// Adds a node, and makes it a voter once it has caught up. Doing it again is harmless.
-///
-/// It answers InvalidRequest when the id is another node's, when the node does not answer, and when it has not caught
-/// up in time.
-pub(crate) struct AddNode;
+use_case! {
+    /// Adds a node, and makes it a voter once it has caught up. Doing it again is harmless.
+    ///
+    /// It answers InvalidRequest when the id is another node's, when the node does not answer, and when it has not caught
+    /// up in time.
+    AddNode(AddNodeInput => AddNodeRequest) -> VotersOutput = parse_add_node;
+}
 
-impl UseCase for AddNode {
-    type Input = AddNodeInput;
-    type Request = AddNodeRequest;
-    type Output = VotersOutput;
-    const ACTION: Action = Action::AddNode;
-
-    fn parse(input: Self::Input, _: &Namespace) -> Result<Self::Request, ApiError> {
-        let id = node_id(input.id.unwrap_or_default());
-        let member = Member {
-            peer_address: input.peer_address.unwrap_or_default(),
-            client_address: input.client_address.unwrap_or_default(),
-        };
-        check_node(id, &member)?;
-        Ok(AddNodeRequest { id, member })
-    }
+fn parse_add_node(input: AddNodeInput, _: &Namespace) -> Result<AddNodeRequest, ApiError> {
+    let id = node_id(input.id.unwrap_or_default());
+    let member = Member {
+        peer_address: input.peer_address.unwrap_or_default(),
+        client_address: input.client_address.unwrap_or_default(),
+    };
+    check_node(id, &member)?;
+    Ok(AddNodeRequest { id, member })
 }
 
 impl Administration for AddNode {
@@ -368,21 +335,13 @@ impl Administration for AddNode {
     }
 }
 
-/// Takes a node out of the cluster for good. Doing it again is harmless.
-///
-/// It answers InvalidRequest when the id is no member's, and when the voters that would remain have no quorum of
-/// answering nodes.
-pub(crate) struct RemoveNode;
-
-impl UseCase for RemoveNode {
-    type Input = RemoveNodeInput;
-    type Request = RemoveNodeRequest;
-    type Output = VotersOutput;
-    const ACTION: Action = Action::RemoveNode;
-
-    fn parse(input: Self::Input, _: &Namespace) -> Result<Self::Request, ApiError> {
-        Ok(RemoveNodeRequest { id: node_id(input.id.unwrap_or_default()) })
-    }
+use_case! {
+    /// Takes a node out of the cluster for good. Doing it again is harmless.
+    ///
+    /// It answers InvalidRequest when the id is no member's, and when the voters that would remain have no quorum of
+    /// answering nodes.
+    RemoveNode(RemoveNodeInput => RemoveNodeRequest) -> VotersOutput
+        = |input, _| Ok(RemoveNodeRequest { id: node_id(input.id.unwrap_or_default()) });
 }
 
 impl Administration for RemoveNode {
@@ -400,21 +359,13 @@ impl Administration for RemoveNode {
     }
 }
 
-/// Hands leadership to the voter that the request names, or to the one that is least behind.
-///
-/// It answers InvalidRequest when no such voter can lead, or another one was elected, and OutcomeUnknown when the voter
-/// was told and may yet take over.
-pub(crate) struct TransferLeader;
-
-impl UseCase for TransferLeader {
-    type Input = TransferLeaderInput;
-    type Request = TransferLeaderRequest;
-    type Output = TransferLeaderOutput;
-    const ACTION: Action = Action::TransferLeader;
-
-    fn parse(input: Self::Input, _: &Namespace) -> Result<Self::Request, ApiError> {
-        Ok(TransferLeaderRequest { to: input.id.map(node_id) })
-    }
+use_case! {
+    /// Hands leadership to the voter that the request names, or to the one that is least behind.
+    ///
+    /// It answers InvalidRequest when no such voter can lead, or another one was elected, and OutcomeUnknown when the voter
+    /// was told and may yet take over.
+    TransferLeader(TransferLeaderInput => TransferLeaderRequest) -> TransferLeaderOutput
+        = |input, _| Ok(TransferLeaderRequest { to: input.id.map(node_id) });
 }
 
 impl Administration for TransferLeader {

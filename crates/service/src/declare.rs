@@ -1,8 +1,24 @@
-//! Short ways to declare use cases.
+//! Macros that declare use cases and their authorization targets.
 
-/// Declares use cases: the action, the input, the request that a function makes of it, and the output.
+/// Declares use cases: a unit struct that implements [`UseCase`](crate::door::UseCase) for each.
+///
+/// ```text
+/// use_case! {
+///     /// Documentation.
+///     Name(Input => Request) -> Output = parse;
+///     Other(Input => Request) -> Output = parse, action = Name;
+/// }
+/// ```
+///
+/// `parse` validates the input and returns the request. The IAM action has the name of the use case, unless `action`
+/// names another.
 macro_rules! use_case {
-    ($($(#[$doc:meta])* $name:ident: $action:ident, $input:ty => $parse:expr => $request:ty => $output:ty;)+) => {$(
+    (@action $name:ident) => { $crate::authorize::Action::$name };
+    (@action $name:ident $action:ident) => { $crate::authorize::Action::$action };
+    ($(
+        $(#[$doc:meta])*
+        $name:ident($input:ty => $request:ty) -> $output:ty = $parse:expr $(, action = $action:ident)?;
+    )+) => {$(
         $(#[$doc])*
         pub(crate) struct $name;
 
@@ -11,32 +27,42 @@ macro_rules! use_case {
             type Request = $request;
             type Output = $output;
 
-            const ACTION: $crate::authorize::Action = $crate::authorize::Action::$action;
+            const ACTION: $crate::authorize::Action = $crate::declare::use_case!(@action $name $($action)?);
 
-            fn parse(input: $input, home: &types::Namespace) -> Result<$request, types::ApiError> {
+            fn parse(input: $input, namespace: &types::Namespace) -> Result<$request, types::ApiError> {
                 let parse: fn($input, &types::Namespace) -> Result<$request, types::ApiError> = $parse;
-                parse(input, home)
+                parse(input, namespace)
             }
         }
     )+};
 }
 
-/// Makes writes of use cases whose answer says nothing but that it is done. A function plans the command, or none.
-macro_rules! plain_write {
-    ($($name:ident = $plan:expr;)+) => {$(
-        impl $crate::door::Write for $name {
-            fn plan(
-                request: &$crate::authorize::Authorized<'_, Self::Request>,
-                view: &$crate::door::View<'_>,
-            ) -> Result<$crate::door::Plan<Self::Output>, types::ApiError> {
-                let plan: fn(&Self::Request, &$crate::door::View<'_>) -> Result<Option<state::Command>, types::ApiError> = $plan;
-                let done = || $crate::door::Plan::Answer(Default::default());
-                Ok(plan(request, view)?.map_or_else(done, $crate::door::Plan::Propose))
-            }
+/// Declares writes that make one [`Change`](crate::door::Change) and return an empty response.
+///
+/// ```text
+/// changes! {
+///     type Change = KeyChange;
+///
+///     Name(Input => Request) -> () = parse, change = |request, view| Ok(KeyChange::Enable);
+/// }
+/// ```
+///
+/// The grammar is that of `use_case!`, followed by the function that computes the change.
+macro_rules! changes {
+    (type Change = $kind:ty; $(
+        $(#[$doc:meta])*
+        $name:ident($input:ty => $request:ty) -> $output:ty
+            = $parse:expr $(, action = $action:ident)?, change = $change:expr;
+    )+) => {$(
+        $crate::declare::use_case! {
+            $(#[$doc])*
+            $name($input => $request) -> $output = $parse $(, action = $action)?;
+        }
 
-            fn output(applied: state::Applied, _: &Self::Request, _: &$crate::door::View<'_>) -> Option<Self::Output> {
-                (applied == state::Applied::Noted).then(Default::default)
-            }
+        impl $crate::door::SimpleWrite for $name {
+            type Change = $kind;
+
+            const CHANGE: fn(&$request, &$crate::door::View<'_>) -> Result<$kind, types::ApiError> = $change;
         }
     )+};
 }
@@ -56,4 +82,4 @@ macro_rules! no_resource {
     };
 }
 
-pub(crate) use {no_resource, plain_write, use_case};
+pub(crate) use {changes, no_resource, use_case};

@@ -4,6 +4,7 @@
 mod context;
 mod extensions;
 pub(crate) mod resource_id;
+mod simple_write;
 mod use_case;
 
 use std::any::Any;
@@ -29,6 +30,7 @@ use crate::vault::Vault;
 use crate::work::Work;
 pub(crate) use context::{View, deadline, not_on_a_replica};
 pub(crate) use extensions::Extensions;
+pub(crate) use simple_write::{Change, SimpleWrite};
 pub(crate) use use_case::{Call, DynRead, DynUseCase, DynWrite, Plan, Read, UseCase, Write};
 
 const SEALED: &str = "The node is sealed.";

@@ -17,10 +17,10 @@ use types::{
 
 use crate::administration::Administration;
 use crate::api::cluster::{DescribeHoldInput, ResumeInput, TryRotationsInput};
-use crate::authorize::{Action, Authorized};
+use crate::authorize::Authorized;
 use crate::cluster::OfCluster;
-use crate::declare::no_resource;
-use crate::door::{Door, UseCase};
+use crate::declare::{no_resource, use_case};
+use crate::door::Door;
 use crate::registry::try_function;
 use crate::rotations::function_of;
 use crate::sealing::{CHANGE_TIME, settled};
@@ -136,18 +136,9 @@ fn hold_of(replica: &Replica, state: &State, now: Timestamp) -> HoldOutput {
     }
 }
 
-/// Shows what waits until the cluster resumes.
-pub(crate) struct DescribeHold;
-
-impl UseCase for DescribeHold {
-    type Input = DescribeHoldInput;
-    type Request = OfCluster;
-    type Output = HoldOutput;
-    const ACTION: Action = Action::DescribeCluster;
-
-    fn parse(_: Self::Input, _: &Namespace) -> Result<Self::Request, ApiError> {
-        Ok(OfCluster)
-    }
+use_case! {
+    /// Shows what waits until the cluster resumes.
+    DescribeHold(DescribeHoldInput => OfCluster) -> HoldOutput = |_, _| Ok(OfCluster), action = DescribeCluster;
 }
 
 impl Administration for DescribeHold {
@@ -157,19 +148,11 @@ impl Administration for DescribeHold {
     }
 }
 
-/// Has the rotators of some secrets log in with the current values. Nothing is changed.
-pub(crate) struct TryRotations;
-
 /// TryRotations, parsed.
 #[derive(Debug)]
 pub(crate) struct TryRotationsRequest {
     from: SecretUid,
 }
-
-/// Ends the hold, and has secrets rotated anew. Doing it again is harmless.
-///
-/// It answers InvalidRequest when a node that the cluster was restored without still serves.
-pub(crate) struct ResumeCluster;
 
 /// Resume, parsed.
 #[derive(Debug)]
@@ -180,15 +163,14 @@ pub(crate) struct ResumeRequest {
 
 no_resource!(TryRotationsRequest, ResumeRequest);
 
-impl UseCase for TryRotations {
-    type Input = TryRotationsInput;
-    type Request = TryRotationsRequest;
-    type Output = TryRotationsOutput;
-    const ACTION: Action = Action::ResumeCluster;
+use_case! {
+    /// Has the rotators of some secrets log in with the current values. Nothing is changed.
+    TryRotations(TryRotationsInput => TryRotationsRequest) -> TryRotationsOutput = parse_try_rotations,
+        action = ResumeCluster;
+}
 
-    fn parse(input: Self::Input, _: &Namespace) -> Result<Self::Request, ApiError> {
-        Ok(TryRotationsRequest { from: SecretUid(input.from.unwrap_or_default().cast_unsigned()) })
-    }
+fn parse_try_rotations(input: TryRotationsInput, _: &Namespace) -> Result<TryRotationsRequest, ApiError> {
+    Ok(TryRotationsRequest { from: SecretUid(input.from.unwrap_or_default().cast_unsigned()) })
 }
 
 impl Administration for TryRotations {
@@ -219,22 +201,22 @@ async fn try_current(door: &Arc<Door<Replica>>, state: &State, secret: &Secret) 
     Some(tried.map_err(|why| FailedTrial { secret: secret.arn.clone(), why }))
 }
 
-impl UseCase for ResumeCluster {
-    type Input = ResumeInput;
-    type Request = ResumeRequest;
-    type Output = HoldOutput;
-    const ACTION: Action = Action::ResumeCluster;
+use_case! {
+    /// Ends the hold, and has secrets rotated anew. Doing it again is harmless.
+    ///
+    /// It answers InvalidRequest when a node that the cluster was restored without still serves.
+    ResumeCluster(ResumeInput => ResumeRequest) -> HoldOutput = parse_resume_cluster;
+}
 
-    fn parse(input: Self::Input, _: &Namespace) -> Result<Self::Request, ApiError> {
-        let rotate = input.rotate.unwrap_or_default();
-        if rotate.len() > ROTATED_AT_ONCE {
-            return Err(ApiError::validation(format_args!(
-                "At most {ROTATED_AT_ONCE} secrets can be rotated anew by one call."
-            )));
-        }
-        let rotate = rotate.iter().map(|arn| SecretArn::from_stored(arn)).collect();
-        Ok(ResumeRequest { epoch: input.epoch.unwrap_or_default().cast_unsigned(), rotate })
+fn parse_resume_cluster(input: ResumeInput, _: &Namespace) -> Result<ResumeRequest, ApiError> {
+    let rotate = input.rotate.unwrap_or_default();
+    if rotate.len() > ROTATED_AT_ONCE {
+        return Err(ApiError::validation(format_args!(
+            "At most {ROTATED_AT_ONCE} secrets can be rotated anew by one call."
+        )));
     }
+    let rotate = rotate.iter().map(|arn| SecretArn::from_stored(arn)).collect();
+    Ok(ResumeRequest { epoch: input.epoch.unwrap_or_default().cast_unsigned(), rotate })
 }
 
 impl Administration for ResumeCluster {

@@ -5,8 +5,8 @@ use state::{Applied, Command, Quota};
 use types::{ApiError, Namespace};
 
 use crate::api::cluster::{ListQuotasInput, SetQuotaInput};
-use crate::authorize::{Action, Authorized};
-use crate::declare::no_resource;
+use crate::authorize::Authorized;
+use crate::declare::{no_resource, use_case};
 use crate::door::{Plan, Read, UseCase, View, Write};
 use crate::record::administration;
 
@@ -66,22 +66,13 @@ answers! {
     }
 }
 
-/// Shows all quotas.
-pub(crate) struct ListQuotas;
-
 /// The request to do so.
 #[derive(Debug)]
 pub(crate) struct ListQuotasRequest;
 
-impl UseCase for ListQuotas {
-    type Input = ListQuotasInput;
-    type Request = ListQuotasRequest;
-    type Output = ListQuotasOutput;
-    const ACTION: Action = Action::ListQuotas;
-
-    fn parse(_: Self::Input, _: &Namespace) -> Result<Self::Request, ApiError> {
-        Ok(ListQuotasRequest)
-    }
+use_case! {
+    /// Shows all quotas.
+    ListQuotas(ListQuotasInput => ListQuotasRequest) -> ListQuotasOutput = |_, _| Ok(ListQuotasRequest);
 }
 
 impl Read for ListQuotas {
@@ -90,10 +81,6 @@ impl Read for ListQuotas {
         Ok(ListQuotasOutput { quotas: quotas.collect() })
     }
 }
-
-/// Gives a quota another value. What is there stays, also if it is more, but the next new version of a secret drops the
-/// versions above the quota that have no label.
-pub(crate) struct SetQuota;
 
 /// SetQuota, parsed.
 #[derive(Debug)]
@@ -104,19 +91,18 @@ pub(crate) struct SetQuotaRequest {
 
 no_resource!(ListQuotasRequest, SetQuotaRequest);
 
-impl UseCase for SetQuota {
-    type Input = SetQuotaInput;
-    type Request = SetQuotaRequest;
-    type Output = SetQuotaOutput;
-    const ACTION: Action = Action::SetQuota;
+use_case! {
+    /// Gives a quota another value. What is there stays, also if it is more, but the next new version of a secret drops the
+    /// versions above the quota that have no label.
+    SetQuota(SetQuotaInput => SetQuotaRequest) -> SetQuotaOutput = parse_set_quota;
+}
 
-    fn parse(input: Self::Input, _: &Namespace) -> Result<Self::Request, ApiError> {
-        let quota = Quota::of_name(&input.name.unwrap_or_default());
-        let quota = quota.ok_or_else(|| ApiError::validation("There is no quota of that name."))?;
-        // A number that is no usize is outside of all bounds too.
-        let value = input.value.unwrap_or_default().cast_unsigned();
-        Ok(SetQuotaRequest { quota, value: usize::try_from(value).unwrap_or(usize::MAX) })
-    }
+fn parse_set_quota(input: SetQuotaInput, _: &Namespace) -> Result<SetQuotaRequest, ApiError> {
+    let quota = Quota::of_name(&input.name.unwrap_or_default());
+    let quota = quota.ok_or_else(|| ApiError::validation("There is no quota of that name."))?;
+    // A number that is no usize is outside of all bounds too.
+    let value = input.value.unwrap_or_default().cast_unsigned();
+    Ok(SetQuotaRequest { quota, value: usize::try_from(value).unwrap_or(usize::MAX) })
 }
 
 impl Write for SetQuota {

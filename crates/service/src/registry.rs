@@ -17,9 +17,9 @@ use crate::api::{
 use crate::authorize::secrets::CurrentValue;
 use crate::authorize::{Action, Authorized, Object, SecretObject, Target, authorize};
 use crate::caller::{Answer, Caller};
-use crate::declare::no_resource;
+use crate::declare::{no_resource, use_case};
 use crate::door::resource_id::SecretTarget;
-use crate::door::{Door, Plan, Read, UseCase, View, Write};
+use crate::door::{Door, Plan, Read, View, Write};
 use crate::record::Shown;
 use crate::replicated::Replicated;
 use crate::rotation_functions::Function;
@@ -57,9 +57,6 @@ impl Service {
     }
 }
 
-/// Registers a rotator.
-pub(crate) struct CreateRotator;
-
 /// CreateRotator, parsed.
 #[derive(Debug)]
 pub(crate) struct CreateRotatorRequest {
@@ -68,17 +65,11 @@ pub(crate) struct CreateRotatorRequest {
     account: Option<AccountId>,
 }
 
-/// Lists rotators.
-pub(crate) struct ListRotators;
-
 /// The request to do so.
 #[derive(Debug)]
 pub(crate) struct ListRotatorsRequest {
     account: Option<AccountId>,
 }
-
-/// Takes a rotator off the list.
-pub(crate) struct DeleteRotator;
 
 /// DeleteRotator, parsed.
 #[derive(Debug)]
@@ -103,18 +94,16 @@ impl Target for TestRotatorRequest {
     }
 }
 
-impl UseCase for CreateRotator {
-    type Input = CreateRotatorInput;
-    type Request = CreateRotatorRequest;
-    type Output = CreateRotatorOutput;
-    const ACTION: Action = Action::CreateRotator;
+use_case! {
+    /// Registers a rotator.
+    CreateRotator(CreateRotatorInput => CreateRotatorRequest) -> CreateRotatorOutput = parse_create_rotator;
+}
 
-    fn parse(input: Self::Input, _: &Namespace) -> Result<Self::Request, ApiError> {
-        let mut rotator = input.rotator.unwrap_or_default();
-        let name = rotator.name.take();
-        let config = shape::rotator::rotator(rotator)?;
-        Ok(CreateRotatorRequest { name: checked(name)?, config, account: account(input.account_id)? })
-    }
+fn parse_create_rotator(input: CreateRotatorInput, _: &Namespace) -> Result<CreateRotatorRequest, ApiError> {
+    let mut rotator = input.rotator.unwrap_or_default();
+    let name = rotator.name.take();
+    let config = shape::rotator::rotator(rotator)?;
+    Ok(CreateRotatorRequest { name: checked(name)?, config, account: account(input.account_id)? })
 }
 
 impl Write for CreateRotator {
@@ -144,15 +133,10 @@ impl Write for CreateRotator {
     }
 }
 
-impl UseCase for ListRotators {
-    type Input = ListRotatorsInput;
-    type Request = ListRotatorsRequest;
-    type Output = ListRotatorsOutput;
-    const ACTION: Action = Action::ListRotators;
-
-    fn parse(input: Self::Input, _: &Namespace) -> Result<Self::Request, ApiError> {
-        Ok(ListRotatorsRequest { account: account(input.account_id)? })
-    }
+use_case! {
+    /// Lists rotators.
+    ListRotators(ListRotatorsInput => ListRotatorsRequest) -> ListRotatorsOutput
+        = |input, _| Ok(ListRotatorsRequest { account: account(input.account_id)? });
 }
 
 impl Read for ListRotators {
@@ -163,15 +147,13 @@ impl Read for ListRotators {
     }
 }
 
-impl UseCase for DeleteRotator {
-    type Input = DeleteRotatorInput;
-    type Request = DeleteRotatorRequest;
-    type Output = ();
-    const ACTION: Action = Action::DeleteRotator;
+use_case! {
+    /// Takes a rotator off the list.
+    DeleteRotator(DeleteRotatorInput => DeleteRotatorRequest) -> () = parse_delete_rotator;
+}
 
-    fn parse(input: Self::Input, _: &Namespace) -> Result<Self::Request, ApiError> {
-        Ok(DeleteRotatorRequest { name: checked(input.name)?, account: account(input.account_id)? })
-    }
+fn parse_delete_rotator(input: DeleteRotatorInput, _: &Namespace) -> Result<DeleteRotatorRequest, ApiError> {
+    Ok(DeleteRotatorRequest { name: checked(input.name)?, account: account(input.account_id)? })
 }
 
 impl Write for DeleteRotator {

@@ -23,12 +23,12 @@ use crate::api::cluster::{
     AddProviderInput, ChangeKeyringInput, CredentialInput, NewSharesInput, ProviderInput, SealInput, SealStatusInput,
     UnsealInput, VerifyProvidersInput,
 };
-use crate::authorize::{Action, Authorized, Object, Target};
+use crate::authorize::{Authorized, Object, Target};
 use crate::backups::{Kept, kept_backups};
 use crate::caller::{Answer, Caller};
 use crate::cluster::OfCluster;
-use crate::declare::no_resource;
-use crate::door::{UseCase, View, not_proposed};
+use crate::declare::{no_resource, use_case};
+use crate::door::{View, not_proposed};
 use crate::service::Service;
 
 /// Time for a change of the keyring to be applied, over changes of the leader.
@@ -352,18 +352,9 @@ impl Providers {
     }
 }
 
-/// Shows the providers that could unseal this node. Like the status of the cluster, the answer needs no quorum.
-struct DescribeSeal;
-
-impl UseCase for DescribeSeal {
-    type Input = SealStatusInput;
-    type Request = OfCluster;
-    type Output = SealStatusOutput;
-    const ACTION: Action = Action::DescribeCluster;
-
-    fn parse(_: Self::Input, _: &Namespace) -> Result<Self::Request, ApiError> {
-        Ok(OfCluster)
-    }
+use_case! {
+    /// Shows the providers that could unseal this node. Like the status of the cluster, the answer needs no quorum.
+    DescribeSeal(SealStatusInput => OfCluster) -> SealStatusOutput = |_, _| Ok(OfCluster), action = DescribeCluster;
 }
 
 impl Administration for DescribeSeal {
@@ -383,18 +374,9 @@ impl Administration for DescribeSeal {
     }
 }
 
-/// Seals every node that can be reached. Needs no quorum: it is for times of trouble.
-pub(crate) struct SealCluster;
-
-impl UseCase for SealCluster {
-    type Input = SealInput;
-    type Request = OfCluster;
-    type Output = SealOutput;
-    const ACTION: Action = Action::SealCluster;
-
-    fn parse(_: Self::Input, _: &Namespace) -> Result<Self::Request, ApiError> {
-        Ok(OfCluster)
-    }
+use_case! {
+    /// Seals every node that can be reached. Needs no quorum: it is for times of trouble.
+    SealCluster(SealInput => OfCluster) -> SealOutput = |_, _| Ok(OfCluster);
 }
 
 impl Administration for SealCluster {
@@ -408,11 +390,6 @@ impl Administration for SealCluster {
         Ok(SealOutput { nodes: service.replica().seal_all().await })
     }
 }
-
-/// Changes the keyring of all nodes.
-///
-/// It answers InvalidRequest with what is missing or wrong, and when the keyring has been changed meanwhile.
-pub(crate) struct ChangeKeyring;
 
 /// ChangeKeyring, parsed.
 #[derive(Debug)]
@@ -440,16 +417,16 @@ impl Target for ChangeKeyringRequest {
     }
 }
 
-impl UseCase for ChangeKeyring {
-    type Input = ChangeKeyringInput;
-    type Request = ChangeKeyringRequest;
-    type Output = ChangeKeyringOutput;
-    const ACTION: Action = Action::ChangeKeyring;
+use_case! {
+    /// Changes the keyring of all nodes.
+    ///
+    /// It answers InvalidRequest with what is missing or wrong, and when the keyring has been changed meanwhile.
+    ChangeKeyring(ChangeKeyringInput => ChangeKeyringRequest) -> ChangeKeyringOutput = parse_change_keyring;
+}
 
-    fn parse(mut input: Self::Input, _: &Namespace) -> Result<Self::Request, ApiError> {
-        let credentials = input.credentials.take();
-        Ok(ChangeKeyringRequest { asked: Arc::new((change(input)?, given(credentials)?)) })
-    }
+fn parse_change_keyring(mut input: ChangeKeyringInput, _: &Namespace) -> Result<ChangeKeyringRequest, ApiError> {
+    let credentials = input.credentials.take();
+    Ok(ChangeKeyringRequest { asked: Arc::new((change(input)?, given(credentials)?)) })
 }
 
 impl Administration for ChangeKeyring {
@@ -518,24 +495,19 @@ fn with_other_providers(
     progress.kept.iter().filter(|kept| opening(kept) < here.len()).cloned().partition(|kept| opening(kept) == 0)
 }
 
-/// Opens the root key with every provider that is at hand on this node.
-pub(crate) struct VerifyProviders;
-
 /// VerifyProviders, parsed.
 #[derive(Debug)]
 pub(crate) struct VerifyProvidersRequest {
     given: Arc<Vec<Given>>,
 }
 
-impl UseCase for VerifyProviders {
-    type Input = VerifyProvidersInput;
-    type Request = VerifyProvidersRequest;
-    type Output = VerifyProvidersOutput;
-    const ACTION: Action = Action::VerifyProviders;
+use_case! {
+    /// Opens the root key with every provider that is at hand on this node.
+    VerifyProviders(VerifyProvidersInput => VerifyProvidersRequest) -> VerifyProvidersOutput = parse_verify_providers;
+}
 
-    fn parse(input: Self::Input, _: &Namespace) -> Result<Self::Request, ApiError> {
-        Ok(VerifyProvidersRequest { given: Arc::new(given(input.credentials)?) })
-    }
+fn parse_verify_providers(input: VerifyProvidersInput, _: &Namespace) -> Result<VerifyProvidersRequest, ApiError> {
+    Ok(VerifyProvidersRequest { given: Arc::new(given(input.credentials)?) })
 }
 
 impl Administration for VerifyProviders {

@@ -7,14 +7,13 @@ use std::collections::BTreeMap;
 
 use api::{Told, Value, answers};
 use consensus::{Holdings, Replica};
-use types::{ApiError, ErrorCode, KeyId, Namespace, NodeId, Principal, Timestamp};
+use types::{ApiError, ErrorCode, KeyId, NodeId, Principal, Timestamp};
 
 use crate::administration::Administration;
 use crate::api::cluster::ShredStatusInput;
-use crate::authorize::{Action, Authorized};
+use crate::authorize::Authorized;
 use crate::caller::{Answer, Caller};
-use crate::declare::no_resource;
-use crate::door::UseCase;
+use crate::declare::{no_resource, use_case};
 use crate::service::Service;
 use crate::shape::keys::key_id;
 
@@ -138,18 +137,9 @@ impl Service {
     }
 }
 
-/// Shows the remains of a key.
-///
-/// It answers NotFound for a key that is not known, also because so many were destroyed after it.
-struct DescribeShredding;
-
-/// Compacts every member that can be reached, and shows what is left of a key then. Members that could not be compacted
-/// say so in the status.
-struct CompactCluster;
-
 /// ShredStatus, parsed.
 #[derive(Debug)]
-struct ShredStatusRequest {
+pub(crate) struct ShredStatusRequest {
     key: KeyId,
 }
 
@@ -163,15 +153,11 @@ fn parse(input: ShredStatusInput) -> Result<ShredStatusRequest, ApiError> {
     Ok(ShredStatusRequest { key })
 }
 
-impl UseCase for DescribeShredding {
-    type Input = ShredStatusInput;
-    type Request = ShredStatusRequest;
-    type Output = ShredStatus;
-    const ACTION: Action = Action::DescribeShredding;
-
-    fn parse(input: Self::Input, _: &Namespace) -> Result<Self::Request, ApiError> {
-        parse(input)
-    }
+use_case! {
+    /// Shows the remains of a key.
+    ///
+    /// It answers NotFound for a key that is not known, also because so many were destroyed after it.
+    DescribeShredding(ShredStatusInput => ShredStatusRequest) -> ShredStatus = |input, _| parse(input);
 }
 
 impl Administration for DescribeShredding {
@@ -184,15 +170,10 @@ impl Administration for DescribeShredding {
     }
 }
 
-impl UseCase for CompactCluster {
-    type Input = ShredStatusInput;
-    type Request = ShredStatusRequest;
-    type Output = ShredStatus;
-    const ACTION: Action = Action::CompactCluster;
-
-    fn parse(input: Self::Input, _: &Namespace) -> Result<Self::Request, ApiError> {
-        parse(input)
-    }
+use_case! {
+    /// Compacts every member that can be reached, and shows what is left of a key then. Members that could not be compacted
+    /// say so in the status.
+    CompactCluster(ShredStatusInput => ShredStatusRequest) -> ShredStatus = |input, _| parse(input);
 }
 
 impl Administration for CompactCluster {

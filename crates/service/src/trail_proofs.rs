@@ -3,13 +3,13 @@
 use api::{Told, Value, answers};
 use consensus::Replica;
 use futures_util::future::join_all;
-use types::{ApiError, ErrorCode, Namespace, NodeId, Principal, TrailChain};
+use types::{ApiError, ErrorCode, NodeId, Principal, TrailChain};
 
 use crate::administration::Administration;
 use crate::api::cluster::{ListTrailAnchorsInput, VerifyTrailInput};
-use crate::authorize::{Action, Authorized};
+use crate::authorize::Authorized;
 use crate::cluster::OfCluster;
-use crate::door::UseCase;
+use crate::declare::use_case;
 use crate::service::Service;
 
 /// First word of a line with an anchor.
@@ -52,18 +52,9 @@ answers! {
     }
 }
 
-/// Has every member follow the chains of audit records that it has.
-pub(crate) struct VerifyTrail;
-
-impl UseCase for VerifyTrail {
-    type Input = VerifyTrailInput;
-    type Request = OfCluster;
-    type Output = VerifyTrailOutput;
-    const ACTION: Action = Action::DescribeAuditTrail;
-
-    fn parse(_: Self::Input, _: &Namespace) -> Result<Self::Request, ApiError> {
-        Ok(OfCluster)
-    }
+use_case! {
+    /// Has every member follow the chains of audit records that it has.
+    VerifyTrail(VerifyTrailInput => OfCluster) -> VerifyTrailOutput = |_, _| Ok(OfCluster), action = DescribeAuditTrail;
 }
 
 impl Administration for VerifyTrail {
@@ -79,18 +70,10 @@ impl Administration for VerifyTrail {
     }
 }
 
-/// The anchors of the audit trail, which can be kept elsewhere.
-pub(crate) struct ListTrailAnchors;
-
-impl UseCase for ListTrailAnchors {
-    type Input = ListTrailAnchorsInput;
-    type Request = OfCluster;
-    type Output = TrailAnchorsOutput;
-    const ACTION: Action = Action::DescribeAuditTrail;
-
-    fn parse(_: Self::Input, _: &Namespace) -> Result<Self::Request, ApiError> {
-        Ok(OfCluster)
-    }
+use_case! {
+    /// The anchors of the audit trail, which can be kept elsewhere.
+    ListTrailAnchors(ListTrailAnchorsInput => OfCluster) -> TrailAnchorsOutput = |_, _| Ok(OfCluster),
+        action = DescribeAuditTrail;
 }
 
 impl Administration for ListTrailAnchors {

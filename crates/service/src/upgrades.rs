@@ -9,10 +9,10 @@ use types::{ApiError, ErrorCode, Namespace, NodeId, Principal};
 
 use crate::administration::Administration;
 use crate::api::cluster::{FinalizeUpgradeInput, HoldUpgradeInput, RevertUpgradeInput, UpgradeStatusInput};
-use crate::authorize::{Action, Authorized};
+use crate::authorize::Authorized;
 use crate::cluster::OfCluster;
-use crate::declare::no_resource;
-use crate::door::{UseCase, not_proposed};
+use crate::declare::{no_resource, use_case};
+use crate::door::not_proposed;
 use crate::service::Service;
 
 /// The level of the cluster, and those that its members know.
@@ -86,18 +86,9 @@ answers! {
     }
 }
 
-/// Shows the level of the cluster and the releases of its members. It is answered without a quorum too.
-pub(crate) struct DescribeUpgrade;
-
-impl UseCase for DescribeUpgrade {
-    type Input = UpgradeStatusInput;
-    type Request = OfCluster;
-    type Output = UpgradeOutput;
-    const ACTION: Action = Action::DescribeCluster;
-
-    fn parse(_: Self::Input, _: &Namespace) -> Result<Self::Request, ApiError> {
-        Ok(OfCluster)
-    }
+use_case! {
+    /// Shows the level of the cluster and the releases of its members. It is answered without a quorum too.
+    DescribeUpgrade(UpgradeStatusInput => OfCluster) -> UpgradeOutput = |_, _| Ok(OfCluster), action = DescribeCluster;
 }
 
 impl Administration for DescribeUpgrade {
@@ -112,18 +103,9 @@ impl Administration for DescribeUpgrade {
     }
 }
 
-/// Has the level stay until it is raised by hand. Doing it again is harmless.
-pub(crate) struct HoldUpgrade;
-
-impl UseCase for HoldUpgrade {
-    type Input = HoldUpgradeInput;
-    type Request = OfCluster;
-    type Output = UpgradeOutput;
-    const ACTION: Action = Action::HoldUpgrade;
-
-    fn parse(_: Self::Input, _: &Namespace) -> Result<Self::Request, ApiError> {
-        Ok(OfCluster)
-    }
+use_case! {
+    /// Has the level stay until it is raised by hand. Doing it again is harmless.
+    HoldUpgrade(HoldUpgradeInput => OfCluster) -> UpgradeOutput = |_, _| Ok(OfCluster);
 }
 
 impl Administration for HoldUpgrade {
@@ -140,20 +122,11 @@ impl Administration for HoldUpgrade {
     }
 }
 
-/// Raises the level to the newest one that a member knows. Doing it again is harmless.
-///
-/// It answers InvalidRequest when a member does not know that level, or does not answer.
-pub(crate) struct FinalizeUpgrade;
-
-impl UseCase for FinalizeUpgrade {
-    type Input = FinalizeUpgradeInput;
-    type Request = OfCluster;
-    type Output = UpgradeOutput;
-    const ACTION: Action = Action::FinalizeUpgrade;
-
-    fn parse(_: Self::Input, _: &Namespace) -> Result<Self::Request, ApiError> {
-        Ok(OfCluster)
-    }
+use_case! {
+    /// Raises the level to the newest one that a member knows. Doing it again is harmless.
+    ///
+    /// It answers InvalidRequest when a member does not know that level, or does not answer.
+    FinalizeUpgrade(FinalizeUpgradeInput => OfCluster) -> UpgradeOutput = |_, _| Ok(OfCluster);
 }
 
 impl Administration for FinalizeUpgrade {
@@ -170,12 +143,6 @@ impl Administration for FinalizeUpgrade {
     }
 }
 
-/// Takes a level back. Doing it again is harmless, and waits for members that were not done with it.
-///
-/// It answers InvalidRequest when the cluster has another level, when records need it, and when a member does not
-/// answer.
-pub(crate) struct RevertUpgrade;
-
 /// RevertUpgrade, parsed.
 #[derive(Debug)]
 pub(crate) struct RevertUpgradeRequest {
@@ -184,17 +151,18 @@ pub(crate) struct RevertUpgradeRequest {
 
 no_resource!(RevertUpgradeRequest);
 
-impl UseCase for RevertUpgrade {
-    type Input = RevertUpgradeInput;
-    type Request = RevertUpgradeRequest;
-    type Output = UpgradeOutput;
-    const ACTION: Action = Action::RevertUpgrade;
+use_case! {
+    /// Takes a level back. Doing it again is harmless, and waits for members that were not done with it.
+    ///
+    /// It answers InvalidRequest when the cluster has another level, when records need it, and when a member does not
+    /// answer.
+    RevertUpgrade(RevertUpgradeInput => RevertUpgradeRequest) -> UpgradeOutput = parse_revert_upgrade;
+}
 
-    fn parse(input: Self::Input, _: &Namespace) -> Result<Self::Request, ApiError> {
-        let level = input.level.and_then(|level| u32::try_from(level).ok());
-        let level = level.ok_or_else(|| ApiError::validation("The level that is taken back must be named."))?;
-        Ok(RevertUpgradeRequest { level: Level(level) })
-    }
+fn parse_revert_upgrade(input: RevertUpgradeInput, _: &Namespace) -> Result<RevertUpgradeRequest, ApiError> {
+    let level = input.level.and_then(|level| u32::try_from(level).ok());
+    let level = level.ok_or_else(|| ApiError::validation("The level that is taken back must be named."))?;
+    Ok(RevertUpgradeRequest { level: Level(level) })
 }
 
 impl Administration for RevertUpgrade {

@@ -23,10 +23,21 @@ use crate::shape::keys::{
     RevokeGrantRequest, ScheduleKeyDeletionRequest, TagKeyRequest, UntagKeyRequest, UpdateKeyDescriptionRequest,
 };
 
+/// A request that acts on the key that it names.
+pub(crate) trait NamesKey {
+    fn key(&self) -> &KeyTarget;
+}
+
 /// Requests on the key that they name.
 macro_rules! on_their_key {
     ($($request:ty $(: |$given:ident, $keys:ident| $conditions:expr)?;)+) => {
-        $(impl Target for $request {
+        $(impl NamesKey for $request {
+            fn key(&self) -> &KeyTarget {
+                &self.key
+            }
+        }
+
+        impl Target for $request {
             fn resource(&self) -> Option<&str> {
                 Some(&self.key.given)
             }

@@ -29,9 +29,10 @@ const THEIR_ACCOUNT: &str = "its own account allows it too";
 
 use_case! {
     /// Lists the principals that may take an action on a secret, as it is or with another policy.
-    ListAllowedPrincipals: SimulatePrincipalPolicy, ListAllowedPrincipalsInput => question => Question => Principals;
+    ListAllowedPrincipals(ListAllowedPrincipalsInput => Question) -> Principals = question,
+        action = SimulatePrincipalPolicy;
     /// Tells the denials that the caller would get.
-    ExplainOwnAccess: ExplainOwnAccess, ExplainOwnAccessInput => own_question => ForEverybody<(OfSecret, Vec<Action>)> => Denials;
+    ExplainOwnAccess(ExplainOwnAccessInput => ForEverybody<(OfSecret, Vec<Action>)>) -> Denials = own_question;
 }
 
 pub(crate) struct Question {

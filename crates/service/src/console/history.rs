@@ -21,10 +21,10 @@ const WINDOWS: usize = 5;
 
 use_case! {
     /// Lists the versions of a secret with their authors, and its last rotations.
-    DescribeSecretHistory: ListSecretVersionIds, DescribeSecretHistoryInput
-        => |input, home| Ok(OfSecret { secret: secret_target(input.secret_id, home)? }) => OfSecret => History;
+    DescribeSecretHistory(DescribeSecretHistoryInput => OfSecret) -> History
+        = |input, home| Ok(OfSecret { secret: secret_target(input.secret_id, home)? }), action = ListSecretVersionIds;
     /// Lists the next windows of a schedule.
-    PreviewSchedule: PreviewSchedule, PreviewScheduleInput => schedule => ForEverybody<Schedule> => Windows;
+    PreviewSchedule(PreviewScheduleInput => ForEverybody<Schedule>) -> Windows = schedule;
 }
 
 pub(crate) struct OfSecret {

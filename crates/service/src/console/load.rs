@@ -53,7 +53,7 @@ impl Service {
 
 use_case! {
     /// Tells the load of this node. Like the status, it is answered without a quorum.
-    DescribeNodeLoad: DescribeCluster, DescribeNodeLoadInput => parse => Span => NodeLoad;
+    DescribeNodeLoad(DescribeNodeLoadInput => Span) -> NodeLoad = parse, action = DescribeCluster;
 }
 
 pub(crate) struct Span(Duration);

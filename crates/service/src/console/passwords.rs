@@ -17,7 +17,7 @@ use crate::api::login_profiles::{
 };
 use crate::authorize::{Action, Authorized, authorize};
 use crate::caller::{Answer, Caller};
-use crate::declare::{plain_write, use_case};
+use crate::declare::{changes, use_case};
 use crate::door::{Door, Plan, Read, View, Write};
 use crate::identity::id_of;
 use crate::record::{OpenRecord, Shown};
@@ -33,25 +33,27 @@ type Asked = IdentityRequest<PasswordAsked>;
 
 use_case! {
     /// Gives a user a first password.
-    CreateLoginProfile: CreateLoginProfile, CreateLoginProfileInput
-        => |input, _| asked(input.user_name, Some(input.password.unwrap_or_else(unfit)), input.password_reset_required) => Asked => Described;
-    /// Gives a user another password, or demands one.
-    UpdateLoginProfile: UpdateLoginProfile, UpdateLoginProfileInput
-        => |input, _| asked(Some(input.user_name.unwrap_or_default()), input.password, input.password_reset_required) => Asked => ();
+    CreateLoginProfile(CreateLoginProfileInput => Asked) -> Described
+        = |input, _| asked(input.user_name, Some(input.password.unwrap_or_else(unfit)), input.password_reset_required);
     /// Tells whether a user has a password.
-    GetLoginProfile: GetLoginProfile, GetLoginProfileInput => |input, _| asked(input.user_name, None, None) => Asked => Described;
-    /// Takes a user's password away.
-    DeleteLoginProfile: DeleteLoginProfile, DeleteLoginProfileInput => |input, _| asked(input.user_name, None, None) => Asked => ();
+    GetLoginProfile(GetLoginProfileInput => Asked) -> Described = |input, _| asked(input.user_name, None, None);
 }
 
-plain_write! {
-    UpdateLoginProfile = |request, view| {
-        let (user, known) = existing(request, view)?;
-        let hash = request.hash.clone().unwrap_or_else(|| known.password.hash.clone());
-        let must_change = request.must_change.unwrap_or(known.password.must_change);
-        Ok(Some(put(user, known.changed_at, Some(Password { hash, must_change }))))
-    };
-    DeleteLoginProfile = |request, view| existing(request, view).map(|(user, known)| Some(put(user, known.changed_at, None)));
+changes! {
+    type Change = Option<Command>;
+
+    /// Gives a user another password, or demands one.
+    UpdateLoginProfile(UpdateLoginProfileInput => Asked) -> ()
+        = |input, _| asked(Some(input.user_name.unwrap_or_default()), input.password, input.password_reset_required),
+        change = |request, view| {
+            let (user, known) = existing(request, view)?;
+            let hash = request.hash.clone().unwrap_or_else(|| known.password.hash.clone());
+            let must_change = request.must_change.unwrap_or(known.password.must_change);
+            Ok(Some(put(user, known.changed_at, Some(Password { hash, must_change }))))
+        };
+    /// Takes a user's password away.
+    DeleteLoginProfile(DeleteLoginProfileInput => Asked) -> () = |input, _| asked(input.user_name, None, None),
+        change = |request, view| existing(request, view).map(|(user, known)| Some(put(user, known.changed_at, None)));
 }
 
 /// The stand-in for the hash of a password that is too short or too long.

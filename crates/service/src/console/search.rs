@@ -45,7 +45,7 @@ impl Default for Searches {
 
 use_case! {
     /// Finds and counts secrets.
-    SearchSecrets: ListSecrets, SearchSecretsInput => parse => Search => Found;
+    SearchSecrets(SearchSecretsInput => Search) -> Found = parse, action = ListSecrets;
 }
 
 #[derive(Clone)]

@@ -468,7 +468,7 @@ impl SignatureCheck for TypedKey {
 
 use_case! {
     /// Makes a link that signs the caller in once.
-    CreateConsoleLink: CreateConsoleLink, CreateConsoleLinkInput => |_, _| Ok(ConsoleAccess) => ConsoleAccess => Link;
+    CreateConsoleLink(CreateConsoleLinkInput => ConsoleAccess) -> Link = |_, _| Ok(ConsoleAccess);
 }
 
 impl Write for CreateConsoleLink {

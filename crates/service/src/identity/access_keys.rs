@@ -6,39 +6,44 @@ use types::{AccessKeyId, ApiError, Plaintext, UserName};
 
 use super::page::{Listing, page};
 use super::refusals::refusal;
-use super::{applied, change, changes, describe, note, owner, use_cases};
+use super::{applied, change, describe, note, owner};
 use crate::api::identity::{
     AccessKeyMetadata, CreateAccessKeyInput, CreateAccessKeyOutput, DeleteAccessKeyInput, GetAccessKeyLastUsedInput,
     GetAccessKeyLastUsedOutput, LastUsed, ListAccessKeysInput, ListAccessKeysOutput, UpdateAccessKeyInput,
 };
 use crate::authorize::{Action, Authorized};
+use crate::declare::{changes, use_case};
 use crate::door::{Plan, Read, UseCase, View, Write};
 use crate::shape::identity::{
-    AccessKeyAsked, Entity, NewAccessKey, Page, create_access_key, delete_access_key, get_access_key_last_used,
-    list_access_keys, no_such_key, update_access_key,
+    AccessKeyAsked, Entity, IdentityRequest, NewAccessKey, Page, create_access_key, delete_access_key,
+    get_access_key_last_used, list_access_keys, no_such_key, update_access_key,
 };
 
-use_cases! {
+use_case! {
     /// Makes an access key: of the caller, if the request names no user.
-    CreateAccessKey(CreateAccessKeyInput => NewAccessKey) -> CreateAccessKeyOutput = create_access_key;
+    CreateAccessKey(CreateAccessKeyInput => IdentityRequest<NewAccessKey>) -> CreateAccessKeyOutput = create_access_key;
     /// Lists the access keys of a user, or of the caller.
-    ListAccessKeys(ListAccessKeysInput => Page) -> ListAccessKeysOutput = list_access_keys;
+    ListAccessKeys(ListAccessKeysInput => IdentityRequest<Page>) -> ListAccessKeysOutput = list_access_keys;
     /// Shows when an access key was last used, and whose it is.
-    GetAccessKeyLastUsed(GetAccessKeyLastUsedInput => AccessKeyId) -> GetAccessKeyLastUsedOutput
+    GetAccessKeyLastUsed(GetAccessKeyLastUsedInput => IdentityRequest<AccessKeyId>) -> GetAccessKeyLastUsedOutput
         = get_access_key_last_used;
 }
 
 changes! {
+    type Change = IdentityChange;
+
     /// Switches an access key on or off.
-    UpdateAccessKey(UpdateAccessKeyInput => AccessKeyAsked) = update_access_key, |request, view| {
-        let id = key_of(&request.entity, &request.id, view)?.id.clone();
-        Ok(IdentityChange::UpdateAccessKey { id, active: request.active })
-    };
+    UpdateAccessKey(UpdateAccessKeyInput => IdentityRequest<AccessKeyAsked>) -> () = update_access_key,
+        change = |request, view| {
+            let id = key_of(&request.entity, &request.id, view)?.id.clone();
+            Ok(IdentityChange::UpdateAccessKey { id, active: request.active })
+        };
     /// Deletes an access key.
-    DeleteAccessKey(DeleteAccessKeyInput => AccessKeyAsked) = delete_access_key, |request, view| {
-        let id = key_of(&request.entity, &request.id, view)?.id.clone();
-        Ok(IdentityChange::DeleteAccessKey(id))
-    };
+    DeleteAccessKey(DeleteAccessKeyInput => IdentityRequest<AccessKeyAsked>) -> () = delete_access_key,
+        change = |request, view| {
+            let id = key_of(&request.entity, &request.id, view)?.id.clone();
+            Ok(IdentityChange::DeleteAccessKey(id))
+        };
 }
 
 impl Write for CreateAccessKey {

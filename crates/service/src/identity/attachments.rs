@@ -5,7 +5,7 @@ use types::{ApiError, ErrorCode, IdentityKind, UniqueId};
 
 use super::managed::arn;
 use super::page::{Listing, page, page_from};
-use super::{changes, describe, id_of, policy_ref, use_cases};
+use super::{describe, id_of, policy_ref};
 use crate::api::identity::{
     AttachGroupPolicyInput, AttachRolePolicyInput, AttachUserPolicyInput, AttachedPolicy,
     DeleteRolePermissionsBoundaryInput, DeleteUserPermissionsBoundaryInput, DetachGroupPolicyInput,
@@ -15,6 +15,7 @@ use crate::api::identity::{
     PutUserPermissionsBoundaryInput,
 };
 use crate::authorize::{Action, Authorized};
+use crate::declare::{changes, use_case};
 use crate::door::{Read, View};
 use crate::shape::identity::{
     AttachedAsked, IdentityRequest, ListedAttachments, ListedHolders, Usage, attach_group_policy, attach_role_policy,
@@ -24,44 +25,56 @@ use crate::shape::identity::{
     put_user_permissions_boundary,
 };
 
-use_cases! {
+use_case! {
     /// Lists the managed policies of a user.
-    ListAttachedUserPolicies(ListAttachedUserPoliciesInput => ListedAttachments) -> ListAttachedPoliciesOutput
-        = list_attached_user_policies;
+    ListAttachedUserPolicies(ListAttachedUserPoliciesInput => IdentityRequest<ListedAttachments>)
+        -> ListAttachedPoliciesOutput = list_attached_user_policies;
     /// Lists the managed policies of a group.
-    ListAttachedGroupPolicies(ListAttachedGroupPoliciesInput => ListedAttachments) -> ListAttachedPoliciesOutput
-        = list_attached_group_policies;
+    ListAttachedGroupPolicies(ListAttachedGroupPoliciesInput => IdentityRequest<ListedAttachments>)
+        -> ListAttachedPoliciesOutput = list_attached_group_policies;
     /// Lists the managed policies of a role.
-    ListAttachedRolePolicies(ListAttachedRolePoliciesInput => ListedAttachments) -> ListAttachedPoliciesOutput
-        = list_attached_role_policies;
+    ListAttachedRolePolicies(ListAttachedRolePoliciesInput => IdentityRequest<ListedAttachments>)
+        -> ListAttachedPoliciesOutput = list_attached_role_policies;
     /// Lists the users, groups and roles that a managed policy concerns.
-    ListEntitiesForPolicy(ListEntitiesForPolicyInput => ListedHolders) -> ListEntitiesForPolicyOutput
+    ListEntitiesForPolicy(ListEntitiesForPolicyInput => IdentityRequest<ListedHolders>) -> ListEntitiesForPolicyOutput
         = list_entities_for_policy;
 }
 
 changes! {
+    type Change = IdentityChange;
+
     /// Attaches a managed policy to a user.
-    AttachUserPolicy(AttachUserPolicyInput => AttachedAsked) = attach_user_policy, attach;
+    AttachUserPolicy(AttachUserPolicyInput => IdentityRequest<AttachedAsked>) -> () = attach_user_policy,
+        change = attach;
     /// Attaches a managed policy to a group.
-    AttachGroupPolicy(AttachGroupPolicyInput => AttachedAsked) = attach_group_policy, attach;
+    AttachGroupPolicy(AttachGroupPolicyInput => IdentityRequest<AttachedAsked>) -> () = attach_group_policy,
+        change = attach;
     /// Attaches a managed policy to a role.
-    AttachRolePolicy(AttachRolePolicyInput => AttachedAsked) = attach_role_policy, attach;
+    AttachRolePolicy(AttachRolePolicyInput => IdentityRequest<AttachedAsked>) -> () = attach_role_policy,
+        change = attach;
     /// Takes a managed policy from a user.
-    DetachUserPolicy(DetachUserPolicyInput => AttachedAsked) = detach_user_policy, detach;
+    DetachUserPolicy(DetachUserPolicyInput => IdentityRequest<AttachedAsked>) -> () = detach_user_policy,
+        change = detach;
     /// Takes a managed policy from a group.
-    DetachGroupPolicy(DetachGroupPolicyInput => AttachedAsked) = detach_group_policy, detach;
+    DetachGroupPolicy(DetachGroupPolicyInput => IdentityRequest<AttachedAsked>) -> () = detach_group_policy,
+        change = detach;
     /// Takes a managed policy from a role.
-    DetachRolePolicy(DetachRolePolicyInput => AttachedAsked) = detach_role_policy, detach;
+    DetachRolePolicy(DetachRolePolicyInput => IdentityRequest<AttachedAsked>) -> () = detach_role_policy,
+        change = detach;
     /// Bounds what a user may do.
-    PutUserPermissionsBoundary(PutUserPermissionsBoundaryInput => AttachedAsked) = put_user_permissions_boundary, bound;
+    PutUserPermissionsBoundary(PutUserPermissionsBoundaryInput => IdentityRequest<AttachedAsked>) -> ()
+        = put_user_permissions_boundary, change = bound;
     /// Bounds what a role may do.
-    PutRolePermissionsBoundary(PutRolePermissionsBoundaryInput => AttachedAsked) = put_role_permissions_boundary, bound;
+    PutRolePermissionsBoundary(PutRolePermissionsBoundaryInput => IdentityRequest<AttachedAsked>) -> ()
+        = put_role_permissions_boundary, change = bound;
     /// Ends the boundary of a user.
-    DeleteUserPermissionsBoundary(DeleteUserPermissionsBoundaryInput => ()) = delete_user_permissions_boundary,
-        |request, view| id_of(&request.entity, view).map(IdentityChange::DeleteBoundary);
+    DeleteUserPermissionsBoundary(DeleteUserPermissionsBoundaryInput => IdentityRequest<()>) -> ()
+        = delete_user_permissions_boundary,
+        change = |request, view| id_of(&request.entity, view).map(IdentityChange::DeleteBoundary);
     /// Ends the boundary of a role.
-    DeleteRolePermissionsBoundary(DeleteRolePermissionsBoundaryInput => ()) = delete_role_permissions_boundary,
-        |request, view| id_of(&request.entity, view).map(IdentityChange::DeleteBoundary);
+    DeleteRolePermissionsBoundary(DeleteRolePermissionsBoundaryInput => IdentityRequest<()>) -> ()
+        = delete_role_permissions_boundary,
+        change = |request, view| id_of(&request.entity, view).map(IdentityChange::DeleteBoundary);
 }
 
 fn attach(request: &IdentityRequest<AttachedAsked>, view: &View<'_>) -> Result<IdentityChange, ApiError> {
@@ -114,7 +127,7 @@ fn path_of<'v>(policy: PolicyRef, view: &'v View<'_>) -> &'v str {
     }
 }
 
-macro_rules! lists {
+macro_rules! list_attached {
     ($($list:ident),+) => {
         $(impl Read for $list {
             async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
@@ -124,7 +137,7 @@ macro_rules! lists {
     };
 }
 
-lists!(ListAttachedUserPolicies, ListAttachedGroupPolicies, ListAttachedRolePolicies);
+list_attached!(ListAttachedUserPolicies, ListAttachedGroupPolicies, ListAttachedRolePolicies);
 
 impl Read for ListEntitiesForPolicy {
     async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {

@@ -11,15 +11,16 @@ use types::{AccountId, ApiError, ErrorCode, Principal};
 
 use super::page::{Listing, page_from};
 use super::refusals::refusal;
-use super::{applied, change, changes, note, owner, role, use_cases};
+use super::{applied, change, note, owner, role};
 use crate::api::identity::{
     BindCertificateInput, BindCertificateOutput, CertificateBinding, ListCertificateBindingsInput,
     ListCertificateBindingsOutput, UnbindCertificateInput,
 };
 use crate::authorize::{Action, Authorized};
+use crate::declare::{changes, use_case};
 use crate::door::{Plan, Read, UseCase, View, Write};
 use crate::shape::identity::{
-    BoundCertificate, Entity, Page, bind_certificate, list_certificate_bindings, no_such_certificate,
+    BoundCertificate, Entity, IdentityRequest, Page, bind_certificate, list_certificate_bindings, no_such_certificate,
     unbind_certificate,
 };
 
@@ -29,30 +30,34 @@ const LAST_OF_ROOT: &str = "The certificate is the last one of the account's roo
 
 const OF_THE_ACCOUNT: &str = "The URI must have the id of the account between its slashes:";
 
-use_cases! {
+use_case! {
     /// Lets a client certificate authenticate a user or a role; the caller, if the request names neither.
-    BindCertificate(BindCertificateInput => BoundCertificate) -> BindCertificateOutput = bind_certificate;
+    BindCertificate(BindCertificateInput => IdentityRequest<BoundCertificate>) -> BindCertificateOutput
+        = bind_certificate;
     /// Lists client certificates and the principals that they authenticate.
-    ListCertificateBindings(ListCertificateBindingsInput => Page) -> ListCertificateBindingsOutput
+    ListCertificateBindings(ListCertificateBindingsInput => IdentityRequest<Page>) -> ListCertificateBindingsOutput
         = list_certificate_bindings;
 }
 
 changes! {
+    type Change = IdentityChange;
+
     /// Takes the binding of a client certificate away.
-    UnbindCertificate(UnbindCertificateInput => ()) = unbind_certificate, |request, view| {
-        let Entity::BoundTo(uri) = &request.entity else { return Err(ErrorCode::InternalService.into()) };
-        let name = CertificateName::Uri(uri.clone());
-        let binding = view.state().binding(&name).filter(|binding| account(binding, view).is_some());
-        if let Holder::Root(of) = binding.ok_or_else(|| no_such_certificate(uri))?.holder {
-            if view.principal != Principal::Root(of) {
-                return Err(ApiError::new(ErrorCode::AccessDenied, OF_ROOT));
+    UnbindCertificate(UnbindCertificateInput => IdentityRequest<()>) -> () = unbind_certificate,
+        change = |request, view| {
+            let Entity::BoundTo(uri) = &request.entity else { return Err(ErrorCode::InternalService.into()) };
+            let name = CertificateName::Uri(uri.clone());
+            let binding = view.state().binding(&name).filter(|binding| account(binding, view).is_some());
+            if let Holder::Root(of) = binding.ok_or_else(|| no_such_certificate(uri))?.holder {
+                if view.principal != Principal::Root(of) {
+                    return Err(ApiError::new(ErrorCode::AccessDenied, OF_ROOT));
+                }
+                if view.state().root_bindings(of).nth(1).is_none() {
+                    return Err(ApiError::new(ErrorCode::DeleteConflict, LAST_OF_ROOT));
+                }
             }
-            if view.state().root_bindings(of).nth(1).is_none() {
-                return Err(ApiError::new(ErrorCode::DeleteConflict, LAST_OF_ROOT));
-            }
-        }
-        Ok(IdentityChange::UnbindCertificate(name))
-    };
+            Ok(IdentityChange::UnbindCertificate(name))
+        };
 }
 
 impl Write for BindCertificate {

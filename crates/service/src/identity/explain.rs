@@ -2,13 +2,14 @@
 
 use std::borrow::Cow;
 
-use types::{ApiError, ErrorCode, IdentityKind, Namespace, Principal, SessionName};
+use types::{ApiError, ErrorCode, IdentityKind, Principal, SessionName};
 
 use super::simulate::no_such_source;
 use crate::api::identity::{ExplainDecisionInput, ExplainDecisionOutput};
 use crate::authorize::explain::explain;
 use crate::authorize::{Action, Authorized, KeyObject, Object, RoleObject, SecretObject, must_be_allowed};
-use crate::door::{Read, UseCase, View};
+use crate::declare::use_case;
+use crate::door::{Read, View};
 use crate::shape::identity::{AskedObject, DecisionAsked, Entity, IdentityRequest, explain_decision};
 
 /// The name of a role's session in an explanation that names none.
@@ -16,19 +17,11 @@ const SESSION: &str = "explained";
 const PROVIDER_NEEDS_ROLE: &str = "For an identity provider, the resource must be a role ARN and the action one of \
                                    sts:AssumeRoleWithWebIdentity, sts:TagSession and sts:SetSourceIdentity.";
 
-/// Explains the decision on a request that the principal would make.
-pub(crate) struct ExplainDecision;
-
-impl UseCase for ExplainDecision {
-    type Input = ExplainDecisionInput;
-    type Request = IdentityRequest<DecisionAsked>;
-    type Output = ExplainDecisionOutput;
-    /// An explanation tells no more than a simulation, so it needs the same permission.
-    const ACTION: Action = Action::SimulatePrincipalPolicy;
-
-    fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError> {
-        explain_decision(input, namespace)
-    }
+use_case! {
+    /// Explains the decision on a request that the principal would make.
+    // An explanation tells no more than a simulation, so it needs the same permission.
+    ExplainDecision(ExplainDecisionInput => IdentityRequest<DecisionAsked>) -> ExplainDecisionOutput = explain_decision,
+        action = SimulatePrincipalPolicy;
 }
 
 impl Read for ExplainDecision {

@@ -6,33 +6,37 @@ use types::ApiError;
 
 use super::page::{Listing, page, page_from};
 use super::refusals::refusal;
-use super::{applied, change, changes, describe, group, id_of, may_become, use_cases, user};
+use super::{applied, change, describe, group, id_of, may_become, user};
 use crate::api::identity::{
     AddUserToGroupInput, CreateGroupInput, CreateGroupOutput, DeleteGroupInput, GetGroupInput, GetGroupOutput,
     GroupDescription, ListGroupsForUserInput, ListGroupsInput, ListGroupsOutput, RemoveUserFromGroupInput,
     UpdateGroupInput,
 };
 use crate::authorize::{Action, Authorized};
+use crate::declare::{changes, use_case};
 use crate::door::{Plan, Read, View, Write};
 use crate::shape::identity::{
-    Entity, ListedUnder, Membership, NewGroupAsked, Page, RenamedGroup, add_user_to_group, create_group, delete_group,
-    get_group, list_groups, list_groups_for_user, no_such, remove_user_from_group, update_group,
+    Entity, IdentityRequest, ListedUnder, Membership, NewGroupAsked, Page, RenamedGroup, add_user_to_group,
+    create_group, delete_group, get_group, list_groups, list_groups_for_user, no_such, remove_user_from_group,
+    update_group,
 };
 
-use_cases! {
+use_case! {
     /// Makes a group.
-    CreateGroup(CreateGroupInput => NewGroupAsked) -> CreateGroupOutput = create_group;
+    CreateGroup(CreateGroupInput => IdentityRequest<NewGroupAsked>) -> CreateGroupOutput = create_group;
     /// Shows a group, and its users.
-    GetGroup(GetGroupInput => Page) -> GetGroupOutput = get_group;
+    GetGroup(GetGroupInput => IdentityRequest<Page>) -> GetGroupOutput = get_group;
     /// Lists the groups of the account.
-    ListGroups(ListGroupsInput => ListedUnder) -> ListGroupsOutput = list_groups;
+    ListGroups(ListGroupsInput => IdentityRequest<ListedUnder>) -> ListGroupsOutput = list_groups;
     /// Lists the groups of a user.
-    ListGroupsForUser(ListGroupsForUserInput => Page) -> ListGroupsOutput = list_groups_for_user;
+    ListGroupsForUser(ListGroupsForUserInput => IdentityRequest<Page>) -> ListGroupsOutput = list_groups_for_user;
 }
 
 changes! {
+    type Change = IdentityChange;
+
     /// Gives a group another name or path.
-    UpdateGroup(UpdateGroupInput => RenamedGroup) = update_group, |request, view| {
+    UpdateGroup(UpdateGroupInput => IdentityRequest<RenamedGroup>) -> () = update_group, change = |request, view| {
         let Entity::Group(name) = &request.entity else { return Err(no_such("group", "")) };
         let group = group(view, name)?;
         let (name, path) = (request.name.clone(), request.path.clone());
@@ -41,19 +45,21 @@ changes! {
         Ok(IdentityChange::UpdateGroup { group: group.id, name, path })
     };
     /// Deletes a group without users and policies.
-    DeleteGroup(DeleteGroupInput => ()) = delete_group, |request, view| {
+    DeleteGroup(DeleteGroupInput => IdentityRequest<()>) -> () = delete_group, change = |request, view| {
         id_of(&request.entity, view).map(IdentityChange::DeleteGroup)
     };
     /// Puts a user into a group.
-    AddUserToGroup(AddUserToGroupInput => Membership) = add_user_to_group, |request, view| {
-        let group = id_of(&request.entity, view)?;
-        Ok(IdentityChange::AddUserToGroup { user: user(view, &request.user)?.id, group })
-    };
+    AddUserToGroup(AddUserToGroupInput => IdentityRequest<Membership>) -> () = add_user_to_group,
+        change = |request, view| {
+            let group = id_of(&request.entity, view)?;
+            Ok(IdentityChange::AddUserToGroup { user: user(view, &request.user)?.id, group })
+        };
     /// Takes a user out of a group.
-    RemoveUserFromGroup(RemoveUserFromGroupInput => Membership) = remove_user_from_group, |request, view| {
-        let group = id_of(&request.entity, view)?;
-        Ok(IdentityChange::RemoveUserFromGroup { user: user(view, &request.user)?.id, group })
-    };
+    RemoveUserFromGroup(RemoveUserFromGroupInput => IdentityRequest<Membership>) -> () = remove_user_from_group,
+        change = |request, view| {
+            let group = id_of(&request.entity, view)?;
+            Ok(IdentityChange::RemoveUserFromGroup { user: user(view, &request.user)?.id, group })
+        };
 }
 
 impl Write for CreateGroup {

@@ -3,14 +3,15 @@
 use state::IdentityChange;
 use types::{ApiError, ErrorCode};
 
+use super::id_of;
 use super::page::{Listing, page};
-use super::{changes, id_of, use_cases};
 use crate::api::identity::{
     DeleteGroupPolicyInput, DeleteRolePolicyInput, DeleteUserPolicyInput, GetGroupPolicyInput, GetRolePolicyInput,
     GetUserPolicyInput, IdentityName, InlinePolicyOutput, ListGroupPoliciesInput, ListInlinePoliciesOutput,
     ListRolePoliciesInput, ListUserPoliciesInput, PutGroupPolicyInput, PutRolePolicyInput, PutUserPolicyInput,
 };
 use crate::authorize::{Action, Authorized};
+use crate::declare::{changes, use_case};
 use crate::door::{Read, View};
 use crate::shape::identity::{
     Entity, IdentityRequest, InlineNamed, InlinePut, Page, delete_group_policy, delete_role_policy, delete_user_policy,
@@ -18,34 +19,38 @@ use crate::shape::identity::{
     put_group_policy, put_role_policy, put_user_policy,
 };
 
-use_cases! {
+use_case! {
     /// Shows an inline policy of a user.
-    GetUserPolicy(GetUserPolicyInput => InlineNamed) -> InlinePolicyOutput = get_user_policy;
+    GetUserPolicy(GetUserPolicyInput => IdentityRequest<InlineNamed>) -> InlinePolicyOutput = get_user_policy;
     /// Shows an inline policy of a group.
-    GetGroupPolicy(GetGroupPolicyInput => InlineNamed) -> InlinePolicyOutput = get_group_policy;
+    GetGroupPolicy(GetGroupPolicyInput => IdentityRequest<InlineNamed>) -> InlinePolicyOutput = get_group_policy;
     /// Shows an inline policy of a role.
-    GetRolePolicy(GetRolePolicyInput => InlineNamed) -> InlinePolicyOutput = get_role_policy;
+    GetRolePolicy(GetRolePolicyInput => IdentityRequest<InlineNamed>) -> InlinePolicyOutput = get_role_policy;
     /// Lists the inline policies of a user.
-    ListUserPolicies(ListUserPoliciesInput => Page) -> ListInlinePoliciesOutput = list_user_policies;
+    ListUserPolicies(ListUserPoliciesInput => IdentityRequest<Page>) -> ListInlinePoliciesOutput = list_user_policies;
     /// Lists the inline policies of a group.
-    ListGroupPolicies(ListGroupPoliciesInput => Page) -> ListInlinePoliciesOutput = list_group_policies;
+    ListGroupPolicies(ListGroupPoliciesInput => IdentityRequest<Page>) -> ListInlinePoliciesOutput
+        = list_group_policies;
     /// Lists the inline policies of a role.
-    ListRolePolicies(ListRolePoliciesInput => Page) -> ListInlinePoliciesOutput = list_role_policies;
+    ListRolePolicies(ListRolePoliciesInput => IdentityRequest<Page>) -> ListInlinePoliciesOutput = list_role_policies;
 }
 
 changes! {
+    type Change = IdentityChange;
+
     /// Gives a user an inline policy, in the place of the one of its name.
-    PutUserPolicy(PutUserPolicyInput => InlinePut) = put_user_policy, put;
+    PutUserPolicy(PutUserPolicyInput => IdentityRequest<InlinePut>) -> () = put_user_policy, change = put;
     /// Gives a group an inline policy, in the place of the one of its name.
-    PutGroupPolicy(PutGroupPolicyInput => InlinePut) = put_group_policy, put;
+    PutGroupPolicy(PutGroupPolicyInput => IdentityRequest<InlinePut>) -> () = put_group_policy, change = put;
     /// Gives a role an inline policy, in the place of the one of its name.
-    PutRolePolicy(PutRolePolicyInput => InlinePut) = put_role_policy, put;
+    PutRolePolicy(PutRolePolicyInput => IdentityRequest<InlinePut>) -> () = put_role_policy, change = put;
     /// Deletes an inline policy of a user.
-    DeleteUserPolicy(DeleteUserPolicyInput => InlineNamed) = delete_user_policy, delete;
+    DeleteUserPolicy(DeleteUserPolicyInput => IdentityRequest<InlineNamed>) -> () = delete_user_policy, change = delete;
     /// Deletes an inline policy of a group.
-    DeleteGroupPolicy(DeleteGroupPolicyInput => InlineNamed) = delete_group_policy, delete;
+    DeleteGroupPolicy(DeleteGroupPolicyInput => IdentityRequest<InlineNamed>) -> () = delete_group_policy,
+        change = delete;
     /// Deletes an inline policy of a role.
-    DeleteRolePolicy(DeleteRolePolicyInput => InlineNamed) = delete_role_policy, delete;
+    DeleteRolePolicy(DeleteRolePolicyInput => IdentityRequest<InlineNamed>) -> () = delete_role_policy, change = delete;
 }
 
 fn put(request: &IdentityRequest<InlinePut>, view: &View<'_>) -> Result<IdentityChange, ApiError> {

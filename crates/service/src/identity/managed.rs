@@ -5,13 +5,14 @@ use types::ApiError;
 
 use super::page::{Listing, page, page_from};
 use super::refusals::refusal;
-use super::{applied, change, changes, describe, id_of, note, own_policy, policy_ref, use_cases};
+use super::{applied, change, describe, id_of, note, own_policy, policy_ref};
 use crate::api::identity::{
     CreatePolicyInput, CreatePolicyVersionInput, DeletePolicyInput, DeletePolicyVersionInput, GetPolicyInput,
     GetPolicyVersionInput, ListPoliciesInput, ListPoliciesOutput, ListPolicyVersionsInput, ListPolicyVersionsOutput,
     PolicyDescription, PolicyOutput, PolicyVersionDescription, PolicyVersionOutput, SetDefaultPolicyVersionInput,
 };
 use crate::authorize::{Action, Authorized, may_tag};
+use crate::declare::{changes, use_case};
 use crate::door::{Plan, Read, UseCase, View, Write};
 use crate::shape::identity::{
     Entity, IdentityRequest, ListedPolicies, NewPolicyAsked, NewVersion, Page, Usage, VersionAsked, create_policy,
@@ -19,34 +20,40 @@ use crate::shape::identity::{
     list_policy_versions, no_such_version, set_default_policy_version,
 };
 
-use_cases! {
+use_case! {
     /// Makes a managed policy.
-    CreatePolicy(CreatePolicyInput => NewPolicyAsked) -> PolicyOutput = create_policy;
+    CreatePolicy(CreatePolicyInput => IdentityRequest<NewPolicyAsked>) -> PolicyOutput = create_policy;
     /// Shows a managed policy.
-    GetPolicy(GetPolicyInput => ()) -> PolicyOutput = get_policy;
+    GetPolicy(GetPolicyInput => IdentityRequest<()>) -> PolicyOutput = get_policy;
     /// Lists managed policies: those of the account, and those that are built in.
-    ListPolicies(ListPoliciesInput => ListedPolicies) -> ListPoliciesOutput = list_policies;
+    ListPolicies(ListPoliciesInput => IdentityRequest<ListedPolicies>) -> ListPoliciesOutput = list_policies;
     /// Makes a version of a managed policy.
-    CreatePolicyVersion(CreatePolicyVersionInput => NewVersion) -> PolicyVersionOutput = create_policy_version;
+    CreatePolicyVersion(CreatePolicyVersionInput => IdentityRequest<NewVersion>) -> PolicyVersionOutput
+        = create_policy_version;
     /// Shows a version of a managed policy.
-    GetPolicyVersion(GetPolicyVersionInput => VersionAsked) -> PolicyVersionOutput = get_policy_version;
+    GetPolicyVersion(GetPolicyVersionInput => IdentityRequest<VersionAsked>) -> PolicyVersionOutput
+        = get_policy_version;
     /// Lists the versions of a managed policy, the newest first.
-    ListPolicyVersions(ListPolicyVersionsInput => Page) -> ListPolicyVersionsOutput = list_policy_versions;
+    ListPolicyVersions(ListPolicyVersionsInput => IdentityRequest<Page>) -> ListPolicyVersionsOutput
+        = list_policy_versions;
 }
 
 changes! {
+    type Change = IdentityChange;
+
     /// Deletes a managed policy that is attached to no identity.
-    DeletePolicy(DeletePolicyInput => ()) = delete_policy, |request, view| {
+    DeletePolicy(DeletePolicyInput => IdentityRequest<()>) -> () = delete_policy, change = |request, view| {
         id_of(&request.entity, view).map(IdentityChange::DeletePolicy)
     };
     /// Deletes a version of a managed policy that is not in force.
-    DeletePolicyVersion(DeletePolicyVersionInput => VersionAsked) = delete_policy_version, |request, view| {
-        let (policy, version) = version_of(request, view)?;
-        Ok(IdentityChange::DeletePolicyVersion { policy, version })
-    };
+    DeletePolicyVersion(DeletePolicyVersionInput => IdentityRequest<VersionAsked>) -> () = delete_policy_version,
+        change = |request, view| {
+            let (policy, version) = version_of(request, view)?;
+            Ok(IdentityChange::DeletePolicyVersion { policy, version })
+        };
     /// Puts a version of a managed policy in force.
-    SetDefaultPolicyVersion(SetDefaultPolicyVersionInput => VersionAsked) = set_default_policy_version,
-        |request, view| {
+    SetDefaultPolicyVersion(SetDefaultPolicyVersionInput => IdentityRequest<VersionAsked>) -> ()
+        = set_default_policy_version, change = |request, view| {
             let (policy, version) = version_of(request, view)?;
             Ok(IdentityChange::SetDefaultPolicyVersion { policy, version })
         };

@@ -7,7 +7,7 @@ use types::{ApiError, ErrorCode, Plaintext, Tag, UniqueId};
 
 use super::page::{Listing, page, page_from};
 use super::refusals::refusal;
-use super::{change, changes, describe, id_of, tags, use_cases};
+use super::{change, describe, id_of, tags};
 use crate::api::identity::{
     CreateVirtualMFADeviceInput, CreateVirtualMFADeviceOutput, DeactivateMFADeviceInput, DeleteVirtualMFADeviceInput,
     EnableMFADeviceInput, ListMFADeviceTagsInput, ListMFADevicesInput, ListMFADevicesOutput, ListTagsOutput,
@@ -15,70 +15,79 @@ use crate::api::identity::{
     TagMFADeviceInput, UntagMFADeviceInput, VirtualMfaDeviceDescription,
 };
 use crate::authorize::{Action, Authorized};
+use crate::declare::{changes, use_case};
 use crate::door::{Plan, Read, View, Write};
 use crate::sessions::{mfa, picture};
 use crate::shape::identity::{
-    Entity, ListedMfaDevices, MfaDeviceAsked, NewMfaDeviceAsked, Page, TwoCodes, create_virtual_mfa_device,
-    deactivate_mfa_device, delete_virtual_mfa_device, enable_mfa_device, list_mfa_device_tags, list_mfa_devices,
-    list_virtual_mfa_devices, no_such_device, resync_mfa_device, tag_mfa_device, untag_mfa_device,
+    Entity, IdentityRequest, ListedMfaDevices, MfaDeviceAsked, NewMfaDeviceAsked, Page, TwoCodes,
+    create_virtual_mfa_device, deactivate_mfa_device, delete_virtual_mfa_device, enable_mfa_device,
+    list_mfa_device_tags, list_mfa_devices, list_virtual_mfa_devices, no_such_device, resync_mfa_device,
+    tag_mfa_device, untag_mfa_device,
 };
 
 const NOT_CONSECUTIVE: &str = "Authentication code for device is not valid.";
 
-use_cases! {
+use_case! {
     /// Makes a device that belongs to no user yet.
-    CreateVirtualMFADevice(CreateVirtualMFADeviceInput => NewMfaDeviceAsked) -> CreateVirtualMFADeviceOutput
-        = create_virtual_mfa_device;
+    CreateVirtualMFADevice(CreateVirtualMFADeviceInput => IdentityRequest<NewMfaDeviceAsked>)
+        -> CreateVirtualMFADeviceOutput = create_virtual_mfa_device;
     /// Lists the devices of a user, or of the caller.
-    ListMFADevices(ListMFADevicesInput => Page) -> ListMFADevicesOutput = list_mfa_devices;
+    ListMFADevices(ListMFADevicesInput => IdentityRequest<Page>) -> ListMFADevicesOutput = list_mfa_devices;
     /// Lists the devices of the account.
-    ListVirtualMFADevices(ListVirtualMFADevicesInput => ListedMfaDevices) -> ListVirtualMFADevicesOutput
-        = list_virtual_mfa_devices;
+    ListVirtualMFADevices(ListVirtualMFADevicesInput => IdentityRequest<ListedMfaDevices>)
+        -> ListVirtualMFADevicesOutput = list_virtual_mfa_devices;
     /// Lists the tags of a device.
-    ListMFADeviceTags(ListMFADeviceTagsInput => Page) -> ListTagsOutput = list_mfa_device_tags;
+    ListMFADeviceTags(ListMFADeviceTagsInput => IdentityRequest<Page>) -> ListTagsOutput = list_mfa_device_tags;
 }
 
 changes! {
+    type Change = IdentityChange;
+
     /// Deletes a device that belongs to no user.
-    DeleteVirtualMFADevice(DeleteVirtualMFADeviceInput => MfaDeviceAsked) = delete_virtual_mfa_device, |request, view| {
-        device(&request.0, view).map(|device| IdentityChange::DeleteMfaDevice(device.serial.clone()))
-    };
+    DeleteVirtualMFADevice(DeleteVirtualMFADeviceInput => IdentityRequest<MfaDeviceAsked>) -> ()
+        = delete_virtual_mfa_device, change = |request, view| {
+            device(&request.0, view).map(|device| IdentityChange::DeleteMfaDevice(device.serial.clone()))
+        };
     /// Gives a device to a user who can show two codes of it.
-    EnableMFADevice(EnableMFADeviceInput => TwoCodes) = enable_mfa_device, |request, view| {
-        let user = id_of(&request.entity, view)?;
-        let device = device(&request.serial, view)?;
-        if device.enabled.is_some() {
-            // This comes before the caller learns which codes the device shows.
-            return Err(refusal(IdentityRefusal::MfaDeviceInUse, &request.entity));
-        }
-        let (drift, step) = follow(device, request, view)?;
-        Ok(changed(device, MfaChange::Enable { user, drift, step }))
-    };
+    EnableMFADevice(EnableMFADeviceInput => IdentityRequest<TwoCodes>) -> () = enable_mfa_device,
+        change = |request, view| {
+            let user = id_of(&request.entity, view)?;
+            let device = device(&request.serial, view)?;
+            if device.enabled.is_some() {
+                // This comes before the caller learns which codes the device shows.
+                return Err(refusal(IdentityRefusal::MfaDeviceInUse, &request.entity));
+            }
+            let (drift, step) = follow(device, request, view)?;
+            Ok(changed(device, MfaChange::Enable { user, drift, step }))
+        };
     /// Takes a device from its user.
-    DeactivateMFADevice(DeactivateMFADeviceInput => MfaDeviceAsked) = deactivate_mfa_device, |request, view| {
-        let user = id_of(&request.entity, view)?;
-        Ok(changed(device_of(user, &request.0, view)?, MfaChange::Deactivate))
-    };
+    DeactivateMFADevice(DeactivateMFADeviceInput => IdentityRequest<MfaDeviceAsked>) -> () = deactivate_mfa_device,
+        change = |request, view| {
+            let user = id_of(&request.entity, view)?;
+            Ok(changed(device_of(user, &request.0, view)?, MfaChange::Deactivate))
+        };
     /// Sets tags of a device.
-    TagMFADevice(TagMFADeviceInput => Vec<Tag>) = tag_mfa_device, |request, view| {
+    TagMFADevice(TagMFADeviceInput => IdentityRequest<Vec<Tag>>) -> () = tag_mfa_device, change = |request, view| {
         let device = subject(&request.entity, view)?;
         let stays = |known: &&Tag| !request.iter().any(|tag| tag.key.eq_ignore_ascii_case(&known.key));
         let tags = device.tags.iter().filter(stays).chain(&***request).cloned().collect();
         Ok(IdentityChange::TagMfaDevice { serial: device.serial.clone(), tags })
     };
     /// Removes tags of a device.
-    UntagMFADevice(UntagMFADeviceInput => Vec<Arc<str>>) = untag_mfa_device, |request, view| {
-        let device = subject(&request.entity, view)?;
-        let stays = |known: &&Tag| !request.iter().any(|key| key.eq_ignore_ascii_case(&known.key));
-        let tags = device.tags.iter().filter(stays).cloned().collect();
-        Ok(IdentityChange::TagMfaDevice { serial: device.serial.clone(), tags })
-    };
+    UntagMFADevice(UntagMFADeviceInput => IdentityRequest<Vec<Arc<str>>>) -> () = untag_mfa_device,
+        change = |request, view| {
+            let device = subject(&request.entity, view)?;
+            let stays = |known: &&Tag| !request.iter().any(|key| key.eq_ignore_ascii_case(&known.key));
+            let tags = device.tags.iter().filter(stays).cloned().collect();
+            Ok(IdentityChange::TagMfaDevice { serial: device.serial.clone(), tags })
+        };
     /// Follows the clock of a device again.
-    ResyncMFADevice(ResyncMFADeviceInput => TwoCodes) = resync_mfa_device, |request, view| {
-        let device = device_of(id_of(&request.entity, view)?, &request.serial, view)?;
-        let (drift, step) = follow(device, request, view)?;
-        Ok(changed(device, MfaChange::Resync { drift, step }))
-    };
+    ResyncMFADevice(ResyncMFADeviceInput => IdentityRequest<TwoCodes>) -> () = resync_mfa_device,
+        change = |request, view| {
+            let device = device_of(id_of(&request.entity, view)?, &request.serial, view)?;
+            let (drift, step) = follow(device, request, view)?;
+            Ok(changed(device, MfaChange::Resync { drift, step }))
+        };
 }
 
 /// The device that is itself the subject of a request.

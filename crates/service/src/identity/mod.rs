@@ -27,13 +27,15 @@ mod users;
 
 use std::sync::Arc;
 
-use state::{Group, IdentityApplied, ManagedPolicy, Owner, PolicyRef, Role, User};
+use state::{
+    Applied, Group, IdentityApplied, IdentityChange, IdentityRefusal, ManagedPolicy, Owner, PolicyRef, Role, User,
+};
 use types::{ApiError, ErrorCode, GroupName, Principal, RoleName, Tag, UniqueId, UserName};
 
 use crate::authorize::{Action, Object, must_be_allowed};
-use crate::door::View;
+use crate::door::{Change, Plan, View};
 use crate::record;
-use crate::shape::identity::{Entity, no_such, no_such_policy};
+use crate::shape::identity::{Entity, IdentityRequest, no_such, no_such_policy};
 
 pub(crate) use absent::OnAbsent;
 pub(crate) use access_keys::{CreateAccessKey, DeleteAccessKey, GetAccessKeyLastUsed, ListAccessKeys, UpdateAccessKey};
@@ -152,95 +154,44 @@ fn owner(entity: &Entity, view: &View<'_>) -> Result<Owner, ApiError> {
 }
 
 /// Proposes a change of an identity.
-fn change<T>(view: &View<'_>, change: state::IdentityChange) -> crate::door::Plan<T> {
+fn change<T>(view: &View<'_>, change: IdentityChange) -> Plan<T> {
     let account = view.namespace.account;
-    crate::door::Plan::Propose(state::Command::ChangeIdentity(state::ChangeIdentity { account, change }))
+    Plan::Propose(state::Command::ChangeIdentity(state::ChangeIdentity { account, change }))
 }
 
 /// Records a change that was applied, if it concerns root or administrators. `view` is the one that the change was
 /// planned on.
-fn note(action: Action, change: &state::IdentityChange, view: &View<'_>) {
+fn note(action: Action, change: &IdentityChange, view: &View<'_>) {
     if let Some(subject) = administrators::concerned(change, view.state()) {
         record::administration(action, view, &subject);
     }
 }
 
 /// The result of a change of an identity; `None` for other commands.
-const fn applied(applied: &state::Applied) -> Option<IdentityApplied> {
+const fn applied(applied: &Applied) -> Option<IdentityApplied> {
     match applied {
-        state::Applied::Identity(applied) => Some(*applied),
+        Applied::Identity(applied) => Some(*applied),
         _ => None,
     }
 }
 
-/// Declares use cases by their inputs and parsers.
-macro_rules! use_cases {
-    ($($(#[$doc:meta])* $use_case:ident($input:ty => $request:ty) -> $output:ty = $parse:path;)+) => {$(
-        $(#[$doc])*
-        pub(crate) struct $use_case;
+impl<A> Change<IdentityRequest<A>> for IdentityChange {
+    fn plan<T: Default>(self, _: &IdentityRequest<A>, view: &View<'_>) -> Result<Plan<T>, ApiError> {
+        Ok(change(view, self))
+    }
 
-        impl crate::door::UseCase for $use_case {
-            type Input = $input;
-            type Request = crate::shape::identity::IdentityRequest<$request>;
-            type Output = $output;
-            const ACTION: crate::authorize::Action = crate::authorize::Action::$use_case;
+    fn matches(result: &Applied) -> bool {
+        applied(result).is_some()
+    }
 
-            fn parse(input: Self::Input, namespace: &types::Namespace) -> Result<Self::Request, types::ApiError> {
-                $parse(input, namespace)
-            }
+    fn on_applied(action: Action, change: impl FnOnce() -> Result<Self, ApiError>, view: &View<'_>) {
+        // On the same view it is the same change.
+        if let Ok(change) = change() {
+            note(action, &change, view);
         }
-    )+};
+    }
+
+    fn identity_error(refusal: IdentityRefusal, request: &IdentityRequest<A>) -> ApiError {
+        refusals::refusal(refusal, &request.entity)
+    }
 }
-use use_cases;
-
-/// Use cases that make one change and answer nothing.
-macro_rules! changes {
-    ($($(#[$doc:meta])* $use_case:ident($input:ty => $request:ty) = $parse:path, $change:expr;)+) => {
-        crate::identity::use_cases! { $($(#[$doc])* $use_case($input => $request) -> () = $parse;)+ }
-
-        $(impl $use_case {
-            fn change(
-                request: &<Self as crate::door::UseCase>::Request,
-                view: &crate::door::View<'_>,
-            ) -> Result<state::IdentityChange, types::ApiError> {
-                type Change = fn(
-                    &<$use_case as crate::door::UseCase>::Request,
-                    &crate::door::View<'_>,
-                ) -> Result<state::IdentityChange, types::ApiError>;
-                let made: Change = $change;
-                made(request, view)
-            }
-        }
-
-        impl crate::door::Write for $use_case {
-            fn plan(
-                request: &crate::authorize::Authorized<'_, Self::Request>,
-                view: &crate::door::View<'_>,
-            ) -> Result<crate::door::Plan<Self::Output>, types::ApiError> {
-                Ok(crate::identity::change(view, Self::change(request, view)?))
-            }
-
-            fn output(
-                applied: state::Applied,
-                request: &Self::Request,
-                view: &crate::door::View<'_>,
-            ) -> Option<Self::Output> {
-                crate::identity::applied(&applied)?;
-                // On the same view it is the same change.
-                if let Ok(change) = Self::change(request, view) {
-                    crate::identity::note(<Self as crate::door::UseCase>::ACTION, &change, view);
-                }
-                Some(())
-            }
-
-            fn refused_by_identity(
-                refusal: state::IdentityRefusal,
-                request: &Self::Request,
-                _: &crate::door::View<'_>,
-            ) -> types::ApiError {
-                crate::identity::refusals::refusal(refusal, &request.entity)
-            }
-        })+
-    };
-}
-use changes;

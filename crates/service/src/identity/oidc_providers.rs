@@ -7,7 +7,7 @@ use state::{Applied, IdentityChange, IdentityRefusal, OidcProvider, ProviderFact
 use types::{ApiError, ErrorCode, Plaintext, Tag, limits};
 
 use super::refusals::refusal;
-use super::{change, changes, note, tags, use_cases};
+use super::{change, note, tags};
 use crate::api::identity::{
     AddClientIDToOpenIDConnectProviderInput, CreateOpenIDConnectProviderInput, CreateOpenIDConnectProviderOutput,
     DeleteOpenIDConnectProviderInput, GetOpenIDConnectProviderInput, GetOpenIDConnectProviderOutput,
@@ -17,9 +17,10 @@ use crate::api::identity::{
     UpdateOpenIDConnectProviderTokenReviewInput,
 };
 use crate::authorize::{Action, Authorized, may_tag};
+use crate::declare::{changes, use_case};
 use crate::door::{Plan, Read, UseCase, View, Write};
 use crate::shape::identity::{
-    ApiServerAsked, ClientId, Entity, KeySource, NewProviderAsked, Page, Thumbprints,
+    ApiServerAsked, ClientId, Entity, IdentityRequest, KeySource, NewProviderAsked, Page, Thumbprints,
     add_client_id_to_open_id_connect_provider, create_open_id_connect_provider, delete_open_id_connect_provider,
     get_open_id_connect_provider, list_open_id_connect_provider_tags, list_open_id_connect_providers, no_such_provider,
     remove_client_id_from_open_id_connect_provider, tag_open_id_connect_provider, untag_open_id_connect_provider,
@@ -27,30 +28,32 @@ use crate::shape::identity::{
     update_open_id_connect_provider_token_review,
 };
 
-use_cases! {
+use_case! {
     /// Makes an identity provider known.
-    CreateOpenIDConnectProvider(CreateOpenIDConnectProviderInput => NewProviderAsked) -> CreateOpenIDConnectProviderOutput
-        = create_open_id_connect_provider;
+    CreateOpenIDConnectProvider(CreateOpenIDConnectProviderInput => IdentityRequest<NewProviderAsked>)
+        -> CreateOpenIDConnectProviderOutput = create_open_id_connect_provider;
     /// Shows an identity provider.
-    GetOpenIDConnectProvider(GetOpenIDConnectProviderInput => ()) -> GetOpenIDConnectProviderOutput
+    GetOpenIDConnectProvider(GetOpenIDConnectProviderInput => IdentityRequest<()>) -> GetOpenIDConnectProviderOutput
         = get_open_id_connect_provider;
     /// Lists the identity providers of the account.
-    ListOpenIDConnectProviders(ListOpenIDConnectProvidersInput => ()) -> ListOpenIDConnectProvidersOutput
-        = list_open_id_connect_providers;
+    ListOpenIDConnectProviders(ListOpenIDConnectProvidersInput => IdentityRequest<()>)
+        -> ListOpenIDConnectProvidersOutput = list_open_id_connect_providers;
     /// Lists the tags of an identity provider.
-    ListOpenIDConnectProviderTags(ListOpenIDConnectProviderTagsInput => Page) -> ListTagsOutput
+    ListOpenIDConnectProviderTags(ListOpenIDConnectProviderTagsInput => IdentityRequest<Page>) -> ListTagsOutput
         = list_open_id_connect_provider_tags;
 }
 
 changes! {
+    type Change = IdentityChange;
+
     /// Has an identity provider be known no more. Sessions that it has vouched for go on.
-    DeleteOpenIDConnectProvider(DeleteOpenIDConnectProviderInput => ()) = delete_open_id_connect_provider,
-        |request, view| {
+    DeleteOpenIDConnectProvider(DeleteOpenIDConnectProviderInput => IdentityRequest<()>) -> ()
+        = delete_open_id_connect_provider, change = |request, view| {
             provider(&request.entity, view).map(|known| IdentityChange::DeleteOidcProvider(known.facts.arn.clone()))
         };
     /// Lets an audience in. One that is there stays so.
-    AddClientIDToOpenIDConnectProvider(AddClientIDToOpenIDConnectProviderInput => ClientId)
-        = add_client_id_to_open_id_connect_provider, |request, view| {
+    AddClientIDToOpenIDConnectProvider(AddClientIDToOpenIDConnectProviderInput => IdentityRequest<ClientId>) -> ()
+        = add_client_id_to_open_id_connect_provider, change = |request, view| {
             let mut facts = provider(&request.entity, view)?.facts.clone();
             if !facts.client_ids.contains(&request.0) {
                 if facts.client_ids.len() >= limits::CLIENT_IDS_PER_PROVIDER {
@@ -63,28 +66,28 @@ changes! {
             Ok(IdentityChange::ChangeOidcProvider(facts))
         };
     /// Removes an audience from an identity provider. An audience that the provider does not have is no error.
-    RemoveClientIDFromOpenIDConnectProvider(RemoveClientIDFromOpenIDConnectProviderInput => ClientId)
-        = remove_client_id_from_open_id_connect_provider, |request, view| {
+    RemoveClientIDFromOpenIDConnectProvider(RemoveClientIDFromOpenIDConnectProviderInput => IdentityRequest<ClientId>)
+        -> () = remove_client_id_from_open_id_connect_provider, change = |request, view| {
             let mut facts = provider(&request.entity, view)?.facts.clone();
             facts.client_ids.retain(|known| *known != request.0);
             Ok(IdentityChange::ChangeOidcProvider(facts))
         };
     /// Changes the thumbprints of an identity provider.
-    UpdateOpenIDConnectProviderThumbprint(UpdateOpenIDConnectProviderThumbprintInput => Thumbprints)
-        = update_open_id_connect_provider_thumbprint, |request, view| {
+    UpdateOpenIDConnectProviderThumbprint(UpdateOpenIDConnectProviderThumbprintInput => IdentityRequest<Thumbprints>)
+        -> () = update_open_id_connect_provider_thumbprint, change = |request, view| {
             let known = provider(&request.entity, view)?;
             let facts = ProviderFacts { thumbprints: request.0.clone(), ..known.facts.clone() };
             Ok(IdentityChange::ChangeOidcProvider(facts))
         };
     /// Changes the keys of an identity provider, or where they are fetched.
-    UpdateOpenIDConnectProviderKeys(UpdateOpenIDConnectProviderKeysInput => KeySource)
-        = update_open_id_connect_provider_keys, |request, view| {
+    UpdateOpenIDConnectProviderKeys(UpdateOpenIDConnectProviderKeysInput => IdentityRequest<KeySource>) -> ()
+        = update_open_id_connect_provider_keys, change = |request, view| {
             let known = provider(&request.entity, view)?;
             Ok(IdentityChange::ChangeOidcProvider(with_source(known.facts.clone(), request)))
         };
     /// Has an API server review the tokens of an identity provider, or nobody.
-    UpdateOpenIDConnectProviderTokenReview(UpdateOpenIDConnectProviderTokenReviewInput => Option<ApiServerAsked>)
-        = update_open_id_connect_provider_token_review, |request, view| {
+    UpdateOpenIDConnectProviderTokenReview(UpdateOpenIDConnectProviderTokenReviewInput => IdentityRequest<Option<ApiServerAsked>>)
+        -> () = update_open_id_connect_provider_token_review, change = |request, view| {
             let provider = provider(&request.entity, view)?.facts.arn.clone();
             let asked: &Option<ApiServerAsked> = request;
             let review = asked.as_ref().map(|asked| TokenReview {
@@ -95,8 +98,8 @@ changes! {
             Ok(IdentityChange::ReviewTokens { provider, review })
         };
     /// Sets tags of an identity provider.
-    TagOpenIDConnectProvider(TagOpenIDConnectProviderInput => Vec<Tag>) = tag_open_id_connect_provider,
-        |request, view| {
+    TagOpenIDConnectProvider(TagOpenIDConnectProviderInput => IdentityRequest<Vec<Tag>>) -> ()
+        = tag_open_id_connect_provider, change = |request, view| {
             let mut facts = provider(&request.entity, view)?.facts.clone();
             let is_new = |known: &Tag| !request.iter().any(|tag| tag.key.eq_ignore_ascii_case(&known.key));
             facts.tags.retain(is_new);
@@ -104,8 +107,8 @@ changes! {
             Ok(IdentityChange::ChangeOidcProvider(facts))
         };
     /// Removes tags of an identity provider.
-    UntagOpenIDConnectProvider(UntagOpenIDConnectProviderInput => Vec<Arc<str>>) = untag_open_id_connect_provider,
-        |request, view| {
+    UntagOpenIDConnectProvider(UntagOpenIDConnectProviderInput => IdentityRequest<Vec<Arc<str>>>) -> ()
+        = untag_open_id_connect_provider, change = |request, view| {
             let mut facts = provider(&request.entity, view)?.facts.clone();
             facts.tags.retain(|tag| !request.iter().any(|key| key.eq_ignore_ascii_case(&tag.key)));
             Ok(IdentityChange::ChangeOidcProvider(facts))

@@ -8,42 +8,47 @@ use types::{ApiError, ErrorCode, limits};
 
 use super::page::{Listing, page_with_room};
 use super::refusals::refusal;
-use super::{applied, change, changes, describe, id_of, policy_ref, role, use_cases};
+use super::{applied, change, describe, id_of, policy_ref, role};
 use crate::api::identity::{
     CreateRoleInput, DeleteRoleInput, GetRoleInput, GetRoleOutput, ListRolesInput, ListRolesOutput, RoleDescription,
     RoleOutput, UpdateAssumeRolePolicyInput, UpdateRoleDescriptionInput, UpdateRoleInput, UpdateRoleOutput,
 };
 use crate::authorize::{Action, Authorized, may_tag};
+use crate::declare::{changes, use_case};
 use crate::door::{Plan, Read, View, Write};
 use crate::shape::identity::{
     ChangedRole, Entity, IdentityRequest, ListedUnder, NewRoleAsked, create_role, delete_role, get_role, list_roles,
     no_such, update_assume_role_policy, update_role, update_role_description,
 };
 
-use_cases! {
+use_case! {
     /// Makes a role.
-    CreateRole(CreateRoleInput => NewRoleAsked) -> RoleOutput = create_role;
+    CreateRole(CreateRoleInput => IdentityRequest<NewRoleAsked>) -> RoleOutput = create_role;
     /// Shows a role.
-    GetRole(GetRoleInput => ()) -> GetRoleOutput = get_role;
+    GetRole(GetRoleInput => IdentityRequest<()>) -> GetRoleOutput = get_role;
     /// Lists the roles of the account.
-    ListRoles(ListRolesInput => ListedUnder) -> ListRolesOutput = list_roles;
+    ListRoles(ListRolesInput => IdentityRequest<ListedUnder>) -> ListRolesOutput = list_roles;
     /// Changes the description or the longest session of a role.
-    UpdateRole(UpdateRoleInput => ChangedRole) -> UpdateRoleOutput = update_role;
+    UpdateRole(UpdateRoleInput => IdentityRequest<ChangedRole>) -> UpdateRoleOutput = update_role;
     /// Describes a role anew, and shows it.
-    UpdateRoleDescription(UpdateRoleDescriptionInput => ChangedRole) -> RoleOutput = update_role_description;
+    UpdateRoleDescription(UpdateRoleDescriptionInput => IdentityRequest<ChangedRole>) -> RoleOutput
+        = update_role_description;
 }
 
 changes! {
+    type Change = IdentityChange;
+
     /// Deletes a role that has no belongings left, such as policies.
-    DeleteRole(DeleteRoleInput => ()) = delete_role, |request, view| {
+    DeleteRole(DeleteRoleInput => IdentityRequest<()>) -> () = delete_role, change = |request, view| {
         id_of(&request.entity, view).map(IdentityChange::DeleteRole)
     };
     /// Changes who may use a role.
-    UpdateAssumeRolePolicy(UpdateAssumeRolePolicyInput => Arc<str>) = update_assume_role_policy, |request, view| {
-        let role = id_of(&request.entity, view)?;
-        check_trust_policy(request, &request.entity, view)?;
-        Ok(IdentityChange::UpdateTrustPolicy { role, document: (**request).clone() })
-    };
+    UpdateAssumeRolePolicy(UpdateAssumeRolePolicyInput => IdentityRequest<Arc<str>>) -> () = update_assume_role_policy,
+        change = |request, view| {
+            let role = id_of(&request.entity, view)?;
+            check_trust_policy(request, &request.entity, view)?;
+            Ok(IdentityChange::UpdateTrustPolicy { role, document: (**request).clone() })
+        };
 }
 
 /// Rejects a new trust policy that names a deleted user or role, or that admits any GitHub repository.

@@ -9,17 +9,17 @@ use state::{PolicyRef, State};
 use types::{ApiError, ErrorCode, IdentityKind, UniqueId, limits};
 
 use super::page::{Listing, page};
-use super::use_cases;
 use crate::api::identity::{
     ContextEntryInput, ContextKeysOutput, EvaluationResult, GetContextKeysForCustomPolicyInput,
     GetContextKeysForPrincipalPolicyInput, MatchedStatement, Position, SimulateCustomPolicyInput, SimulatePolicyOutput,
     SimulatePrincipalPolicyInput,
 };
 use crate::authorize::{Action, Authorized};
+use crate::declare::use_case;
 use crate::door::{Read, View};
 use crate::shape::identity::{
-    Entity, GivenPolicies, Page, Simulated, get_context_keys_for_custom_policy, get_context_keys_for_principal_policy,
-    read_simulated, simulate_custom_policy, simulate_principal_policy,
+    Entity, GivenPolicies, IdentityRequest, Page, Simulated, get_context_keys_for_custom_policy,
+    get_context_keys_for_principal_policy, read_simulated, simulate_custom_policy, simulate_principal_policy,
 };
 
 /// AWS's name for a policy that came with the request.
@@ -35,18 +35,19 @@ const STATEMENT_MARKUP_BYTES: usize = 256;
 const KEY_MARKUP_BYTES: usize = 32;
 const TOO_LONG: &str = "The simulation takes too long: ask for fewer results at once, by MaxItems.";
 
-use_cases! {
+use_case! {
     /// Tells what the policies in the request would decide.
-    SimulateCustomPolicy(SimulateCustomPolicyInput => Simulated) -> SimulatePolicyOutput = simulate_custom_policy;
+    SimulateCustomPolicy(SimulateCustomPolicyInput => IdentityRequest<Simulated>) -> SimulatePolicyOutput
+        = simulate_custom_policy;
     /// Tells what the policies of a user, a group or a role would decide, with those in the request.
-    SimulatePrincipalPolicy(SimulatePrincipalPolicyInput => Simulated) -> SimulatePolicyOutput
+    SimulatePrincipalPolicy(SimulatePrincipalPolicyInput => IdentityRequest<Simulated>) -> SimulatePolicyOutput
         = simulate_principal_policy;
     /// Names the condition keys that the policies in the request ask for.
-    GetContextKeysForCustomPolicy(GetContextKeysForCustomPolicyInput => GivenPolicies) -> ContextKeysOutput
-        = get_context_keys_for_custom_policy;
+    GetContextKeysForCustomPolicy(GetContextKeysForCustomPolicyInput => IdentityRequest<GivenPolicies>)
+        -> ContextKeysOutput = get_context_keys_for_custom_policy;
     /// Names the condition keys that the policies of a user, a group or a role ask for, and those in the request.
-    GetContextKeysForPrincipalPolicy(GetContextKeysForPrincipalPolicyInput => GivenPolicies) -> ContextKeysOutput
-        = get_context_keys_for_principal_policy;
+    GetContextKeysForPrincipalPolicy(GetContextKeysForPrincipalPolicyInput => IdentityRequest<GivenPolicies>)
+        -> ContextKeysOutput = get_context_keys_for_principal_policy;
 }
 
 impl Read for GetContextKeysForCustomPolicy {

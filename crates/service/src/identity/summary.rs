@@ -5,15 +5,15 @@ use std::collections::BTreeMap;
 use state::Owner;
 use types::{ApiError, IdentityKind, limits};
 
-use super::use_cases;
 use crate::api::identity::{GetAccountSummaryInput, GetAccountSummaryOutput};
 use crate::authorize::Authorized;
+use crate::declare::use_case;
 use crate::door::{Read, View};
-use crate::shape::identity::get_account_summary;
+use crate::shape::identity::{IdentityRequest, get_account_summary};
 
-use_cases! {
+use_case! {
     /// Counts what the account has, beside its quotas.
-    GetAccountSummary(GetAccountSummaryInput => ()) -> GetAccountSummaryOutput = get_account_summary;
+    GetAccountSummary(GetAccountSummaryInput => IdentityRequest<()>) -> GetAccountSummaryOutput = get_account_summary;
 }
 
 impl Read for GetAccountSummary {

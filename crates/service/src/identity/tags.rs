@@ -5,41 +5,44 @@ use std::sync::Arc;
 use state::IdentityChange;
 use types::{ApiError, ErrorCode, IdentityKind, Tag};
 
+use super::id_of;
 use super::page::{Listing, page};
-use super::{changes, id_of, use_cases};
 use crate::api::identity::{
     ListPolicyTagsInput, ListRoleTagsInput, ListTagsOutput, ListUserTagsInput, TagPolicyInput, TagRoleInput,
     TagUserInput, UntagPolicyInput, UntagRoleInput, UntagUserInput,
 };
 use crate::authorize::{Action, Authorized};
+use crate::declare::{changes, use_case};
 use crate::door::{Read, View};
 use crate::shape::identity::{
     IdentityRequest, Page, list_policy_tags, list_role_tags, list_user_tags, tag_policy, tag_role, tag_user,
     untag_policy, untag_role, untag_user,
 };
 
-use_cases! {
+use_case! {
     /// Lists the tags of a user.
-    ListUserTags(ListUserTagsInput => Page) -> ListTagsOutput = list_user_tags;
+    ListUserTags(ListUserTagsInput => IdentityRequest<Page>) -> ListTagsOutput = list_user_tags;
     /// Lists the tags of a role.
-    ListRoleTags(ListRoleTagsInput => Page) -> ListTagsOutput = list_role_tags;
+    ListRoleTags(ListRoleTagsInput => IdentityRequest<Page>) -> ListTagsOutput = list_role_tags;
     /// Lists the tags of a managed policy.
-    ListPolicyTags(ListPolicyTagsInput => Page) -> ListTagsOutput = list_policy_tags;
+    ListPolicyTags(ListPolicyTagsInput => IdentityRequest<Page>) -> ListTagsOutput = list_policy_tags;
 }
 
 changes! {
+    type Change = IdentityChange;
+
     /// Sets tags of a user.
-    TagUser(TagUserInput => Vec<Tag>) = tag_user, tag;
+    TagUser(TagUserInput => IdentityRequest<Vec<Tag>>) -> () = tag_user, change = tag;
     /// Sets tags of a role.
-    TagRole(TagRoleInput => Vec<Tag>) = tag_role, tag;
+    TagRole(TagRoleInput => IdentityRequest<Vec<Tag>>) -> () = tag_role, change = tag;
     /// Sets tags of a managed policy.
-    TagPolicy(TagPolicyInput => Vec<Tag>) = tag_policy, tag;
+    TagPolicy(TagPolicyInput => IdentityRequest<Vec<Tag>>) -> () = tag_policy, change = tag;
     /// Removes tags of a user.
-    UntagUser(UntagUserInput => Vec<Arc<str>>) = untag_user, untag;
+    UntagUser(UntagUserInput => IdentityRequest<Vec<Arc<str>>>) -> () = untag_user, change = untag;
     /// Removes tags of a role.
-    UntagRole(UntagRoleInput => Vec<Arc<str>>) = untag_role, untag;
+    UntagRole(UntagRoleInput => IdentityRequest<Vec<Arc<str>>>) -> () = untag_role, change = untag;
     /// Removes tags of a managed policy.
-    UntagPolicy(UntagPolicyInput => Vec<Arc<str>>) = untag_policy, untag;
+    UntagPolicy(UntagPolicyInput => IdentityRequest<Vec<Arc<str>>>) -> () = untag_policy, change = untag;
 }
 
 fn tag(request: &IdentityRequest<Vec<Tag>>, view: &View<'_>) -> Result<IdentityChange, ApiError> {
@@ -77,7 +80,7 @@ pub(super) fn listed(
     Ok(ListTagsOutput { tags, marker })
 }
 
-macro_rules! lists {
+macro_rules! list_tags {
     ($($list:ident),+) => {
         $(impl Read for $list {
             async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
@@ -87,4 +90,4 @@ macro_rules! lists {
     };
 }
 
-lists!(ListUserTags, ListRoleTags, ListPolicyTags);
+list_tags!(ListUserTags, ListRoleTags, ListPolicyTags);

@@ -5,30 +5,33 @@ use types::{ApiError, Principal, Timestamp};
 
 use super::page::{Listing, page_from};
 use super::refusals::refusal;
-use super::{applied, caller, change, changes, describe, id_of, may_become, policy_ref, use_cases, user};
+use super::{applied, caller, change, describe, id_of, may_become, policy_ref, user};
 use crate::api::identity::{
     CreateUserInput, CreateUserOutput, DeleteUserInput, GetUserInput, GetUserOutput, ListUsersInput, ListUsersOutput,
     RootDescription, UpdateUserInput, UserDescription,
 };
 use crate::authorize::{Action, Authorized, may_tag};
+use crate::declare::{changes, use_case};
 use crate::door::{Plan, Read, View, Write};
 use crate::shape::identity::{
-    Entity, ListedUnder, NewUserAsked, RenamedUser, create_user, delete_user, get_user, list_users, no_such,
-    update_user,
+    Entity, IdentityRequest, ListedUnder, NewUserAsked, RenamedUser, create_user, delete_user, get_user, list_users,
+    no_such, update_user,
 };
 
-use_cases! {
+use_case! {
     /// Makes a user.
-    CreateUser(CreateUserInput => NewUserAsked) -> CreateUserOutput = create_user;
+    CreateUser(CreateUserInput => IdentityRequest<NewUserAsked>) -> CreateUserOutput = create_user;
     /// Shows a user: the caller, if the request names none.
-    GetUser(GetUserInput => ()) -> GetUserOutput = get_user;
+    GetUser(GetUserInput => IdentityRequest<()>) -> GetUserOutput = get_user;
     /// Lists the users of the account.
-    ListUsers(ListUsersInput => ListedUnder) -> ListUsersOutput = list_users;
+    ListUsers(ListUsersInput => IdentityRequest<ListedUnder>) -> ListUsersOutput = list_users;
 }
 
 changes! {
+    type Change = IdentityChange;
+
     /// Gives a user another name or path.
-    UpdateUser(UpdateUserInput => RenamedUser) = update_user, |request, view| {
+    UpdateUser(UpdateUserInput => IdentityRequest<RenamedUser>) -> () = update_user, change = |request, view| {
         let Entity::User(name) = &request.entity else { return Err(no_such("user", "")) };
         let user = user(view, name)?;
         let (name, path) = (request.name.clone(), request.path.clone());
@@ -37,7 +40,7 @@ changes! {
         Ok(IdentityChange::UpdateUser { user: user.id, name, path })
     };
     /// Deletes a user that has no belongings left, such as access keys, policies and groups.
-    DeleteUser(DeleteUserInput => ()) = delete_user, |request, view| {
+    DeleteUser(DeleteUserInput => IdentityRequest<()>) -> () = delete_user, change = |request, view| {
         id_of(&request.entity, view).map(IdentityChange::DeleteUser)
     };
 }

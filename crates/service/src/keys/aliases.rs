@@ -10,22 +10,14 @@ use crate::api::keys::{
     AliasListEntry, CreateAliasInput, DeleteAliasInput, ListAliasesInput, ListAliasesOutput, UpdateAliasInput,
 };
 use crate::authorize::{Action, Authorized, KeyObject, Object, must_be_allowed};
+use crate::declare::use_case;
 use crate::door::resource_id::{DEFAULT_ALIAS, find, no_alias, of_alias, unnamed_default};
 use crate::door::{Plan, Read, UseCase, View, Write};
 use crate::shape::keys::{self as shape, AliasRequest, DeleteAliasRequest, ListAliasesRequest};
 
-/// Gives a key a name that is free.
-pub(crate) struct CreateAlias;
-
-impl UseCase for CreateAlias {
-    type Input = CreateAliasInput;
-    type Request = AliasRequest;
-    type Output = ();
-    const ACTION: Action = Action::CreateAlias;
-
-    fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError> {
-        shape::create_alias(input, namespace)
-    }
+use_case! {
+    /// Gives a key a name that is free.
+    CreateAlias(CreateAliasInput => AliasRequest) -> () = shape::create_alias;
 }
 
 impl Write for CreateAlias {
@@ -45,18 +37,9 @@ impl Write for CreateAlias {
     }
 }
 
-/// Gives a name to another key.
-pub(crate) struct UpdateAlias;
-
-impl UseCase for UpdateAlias {
-    type Input = UpdateAliasInput;
-    type Request = AliasRequest;
-    type Output = ();
-    const ACTION: Action = Action::UpdateAlias;
-
-    fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError> {
-        shape::update_alias(input, namespace)
-    }
+use_case! {
+    /// Gives a name to another key.
+    UpdateAlias(UpdateAliasInput => AliasRequest) -> () = shape::update_alias;
 }
 
 impl Write for UpdateAlias {
@@ -78,18 +61,9 @@ impl Write for UpdateAlias {
     }
 }
 
-/// Takes a name away.
-pub(crate) struct DeleteAlias;
-
-impl UseCase for DeleteAlias {
-    type Input = DeleteAliasInput;
-    type Request = DeleteAliasRequest;
-    type Output = ();
-    const ACTION: Action = Action::DeleteAlias;
-
-    fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError> {
-        shape::delete_alias(input, namespace)
-    }
+use_case! {
+    /// Takes a name away.
+    DeleteAlias(DeleteAliasInput => DeleteAliasRequest) -> () = shape::delete_alias;
 }
 
 impl Write for DeleteAlias {
@@ -121,18 +95,9 @@ fn may_be_named(key: &EncryptionKey, action: Action, view: &View<'_>) -> Result<
     must_be_allowed(view, action, &Object::Key(object), Some(&arn)).map(drop)
 }
 
-/// Lists the aliases of the account in the region, or of one key.
-pub(crate) struct ListAliases;
-
-impl UseCase for ListAliases {
-    type Input = ListAliasesInput;
-    type Request = ListAliasesRequest;
-    type Output = ListAliasesOutput;
-    const ACTION: Action = Action::ListAliases;
-
-    fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError> {
-        shape::list_aliases(input, namespace)
-    }
+use_case! {
+    /// Lists the aliases of the account in the region, or of one key.
+    ListAliases(ListAliasesInput => ListAliasesRequest) -> ListAliasesOutput = shape::list_aliases;
 }
 
 impl Read for ListAliases {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use key_service::{BlobHeader, EncryptionContext, KeyMaterial, random_plaintext};
 use state::{EncryptionKey, KeyManager};
-use types::{ApiError, ErrorCode, Namespace, Plaintext};
+use types::{ApiError, ErrorCode, Plaintext};
 
 use super::{SYMMETRIC_DEFAULT, arn_of, material_id, must_be_usable, usable};
 use crate::api::keys::{
@@ -15,6 +15,7 @@ use crate::api::keys::{
 };
 use crate::authorize::keys::Source;
 use crate::authorize::{Action, Authorized, authorize};
+use crate::declare::use_case;
 use crate::door::resource_id::{KeyTarget, find};
 use crate::door::{Read, UseCase, View};
 use crate::shape::keys::{
@@ -25,18 +26,9 @@ const NO_KEY_HERE: &str = "The ciphertext refers to a customer master key that d
                            region, or you are not allowed to access.";
 const OTHER_KEY: &str = "The key ID in the request does not identify a CMK that can perform this operation.";
 
-/// Encrypts a few bytes under a key.
-pub(crate) struct Encrypt;
-
-impl UseCase for Encrypt {
-    type Input = EncryptInput;
-    type Request = EncryptRequest;
-    type Output = EncryptOutput;
-    const ACTION: Action = Action::Encrypt;
-
-    fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError> {
-        shape::encrypt(input, namespace)
-    }
+use_case! {
+    /// Encrypts a few bytes under a key.
+    Encrypt(EncryptInput => EncryptRequest) -> EncryptOutput = shape::encrypt;
 }
 
 impl Read for Encrypt {
@@ -52,18 +44,9 @@ impl Read for Encrypt {
     }
 }
 
-/// Decrypts what a key has encrypted. The ciphertext names the key.
-pub(crate) struct Decrypt;
-
-impl UseCase for Decrypt {
-    type Input = DecryptInput;
-    type Request = DecryptRequest;
-    type Output = DecryptOutput;
-    const ACTION: Action = Action::Decrypt;
-
-    fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError> {
-        shape::decrypt(input, namespace)
-    }
+use_case! {
+    /// Decrypts what a key has encrypted. The ciphertext names the key.
+    Decrypt(DecryptInput => DecryptRequest) -> DecryptOutput = shape::decrypt;
 }
 
 impl Read for Decrypt {
@@ -80,20 +63,11 @@ impl Read for Decrypt {
     }
 }
 
-/// Decrypts a ciphertext and encrypts the plaintext under another key, or under the newest material of the same one.
-///
-/// In policies it has two names, and both must be allowed: that of the source on the source's key.
-pub(crate) struct ReEncrypt;
-
-impl UseCase for ReEncrypt {
-    type Input = ReEncryptInput;
-    type Request = ReEncryptRequest;
-    type Output = ReEncryptOutput;
-    const ACTION: Action = Action::ReEncryptTo;
-
-    fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError> {
-        shape::re_encrypt(input, namespace)
-    }
+use_case! {
+    /// Decrypts a ciphertext and encrypts the plaintext under another key, or under the newest material of the same one.
+    ///
+    /// In policies it has two names, and both must be allowed: that of the source on the source's key.
+    ReEncrypt(ReEncryptInput => ReEncryptRequest) -> ReEncryptOutput = shape::re_encrypt, action = ReEncryptTo;
 }
 
 impl Read for ReEncrypt {
@@ -120,18 +94,9 @@ impl Read for ReEncrypt {
     }
 }
 
-/// Makes a data key, and gives it in the clear and encrypted.
-pub(crate) struct GenerateDataKey;
-
-impl UseCase for GenerateDataKey {
-    type Input = GenerateDataKeyInput;
-    type Request = GenerateDataKeyRequest;
-    type Output = GenerateDataKeyOutput;
-    const ACTION: Action = Action::GenerateDataKey;
-
-    fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError> {
-        shape::generate_data_key(input, namespace)
-    }
+use_case! {
+    /// Makes a data key, and gives it in the clear and encrypted.
+    GenerateDataKey(GenerateDataKeyInput => GenerateDataKeyRequest) -> GenerateDataKeyOutput = shape::generate_data_key;
 }
 
 impl Read for GenerateDataKey {
@@ -146,18 +111,10 @@ impl Read for GenerateDataKey {
     }
 }
 
-/// Makes a data key and gives it encrypted only.
-pub(crate) struct GenerateDataKeyWithoutPlaintext;
-
-impl UseCase for GenerateDataKeyWithoutPlaintext {
-    type Input = GenerateDataKeyWithoutPlaintextInput;
-    type Request = GenerateDataKeyRequest;
-    type Output = GenerateDataKeyWithoutPlaintextOutput;
-    const ACTION: Action = Action::GenerateDataKeyWithoutPlaintext;
-
-    fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError> {
-        shape::generate_data_key_without_plaintext(input, namespace)
-    }
+use_case! {
+    /// Makes a data key and gives it encrypted only.
+    GenerateDataKeyWithoutPlaintext(GenerateDataKeyWithoutPlaintextInput => GenerateDataKeyRequest)
+        -> GenerateDataKeyWithoutPlaintextOutput = shape::generate_data_key_without_plaintext;
 }
 
 impl Read for GenerateDataKeyWithoutPlaintext {
@@ -171,18 +128,10 @@ impl Read for GenerateDataKeyWithoutPlaintext {
     }
 }
 
-/// Gives random bytes.
-pub(crate) struct GenerateRandom;
-
-impl UseCase for GenerateRandom {
-    type Input = GenerateRandomInput;
-    type Request = GenerateRandomRequest;
-    type Output = GenerateRandomOutput;
-    const ACTION: Action = Action::GenerateRandom;
-
-    fn parse(input: Self::Input, _: &Namespace) -> Result<Self::Request, ApiError> {
-        shape::generate_random(input)
-    }
+use_case! {
+    /// Gives random bytes.
+    GenerateRandom(GenerateRandomInput => GenerateRandomRequest) -> GenerateRandomOutput
+        = |input, _| shape::generate_random(input);
 }
 
 impl Read for GenerateRandom {

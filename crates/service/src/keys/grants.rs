@@ -5,7 +5,7 @@ use std::iter;
 use std::sync::Arc;
 
 use state::{Applied, Grant, GrantId, KeyChange, KeyRefusal, NewGrant};
-use types::{ApiError, ErrorCode, KeyId, Namespace, limits};
+use types::{ApiError, ErrorCode, KeyId, limits};
 
 use super::listings::page;
 use super::marker::{self, Listing};
@@ -14,7 +14,8 @@ use crate::api::keys::{
     CreateGrantInput, CreateGrantOutput, GrantConstraints, GrantListEntry, ListGrantsInput, ListGrantsOutput,
     ListRetirableGrantsInput, RetireGrantInput, RevokeGrantInput,
 };
-use crate::authorize::{Action, Authorized};
+use crate::authorize::Authorized;
+use crate::declare::use_case;
 use crate::door::resource_id::find;
 use crate::door::{Plan, Read, UseCase, View, Write};
 use crate::shape::keys::{
@@ -22,18 +23,9 @@ use crate::shape::keys::{
     RevokeGrantRequest, no_grant, no_such_token,
 };
 
-/// Gives a principal a grant to use a key.
-pub(crate) struct CreateGrant;
-
-impl UseCase for CreateGrant {
-    type Input = CreateGrantInput;
-    type Request = CreateGrantRequest;
-    type Output = CreateGrantOutput;
-    const ACTION: Action = Action::CreateGrant;
-
-    fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError> {
-        shape::create_grant(input, namespace)
-    }
+use_case! {
+    /// Gives a principal a grant to use a key.
+    CreateGrant(CreateGrantInput => CreateGrantRequest) -> CreateGrantOutput = shape::create_grant;
 }
 
 impl Write for CreateGrant {
@@ -60,18 +52,9 @@ impl Write for CreateGrant {
     }
 }
 
-/// Lists the grants of a key, the oldest first.
-pub(crate) struct ListGrants;
-
-impl UseCase for ListGrants {
-    type Input = ListGrantsInput;
-    type Request = ListGrantsRequest;
-    type Output = ListGrantsOutput;
-    const ACTION: Action = Action::ListGrants;
-
-    fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError> {
-        shape::list_grants(input, namespace)
-    }
+use_case! {
+    /// Lists the grants of a key, the oldest first.
+    ListGrants(ListGrantsInput => ListGrantsRequest) -> ListGrantsOutput = shape::list_grants;
 }
 
 impl Read for ListGrants {
@@ -119,18 +102,10 @@ fn described<'a>(
     (entries, last)
 }
 
-/// Lists the grants of all keys of the account in the region that a principal may retire.
-pub(crate) struct ListRetirableGrants;
-
-impl UseCase for ListRetirableGrants {
-    type Input = ListRetirableGrantsInput;
-    type Request = ListRetirableGrantsRequest;
-    type Output = ListGrantsOutput;
-    const ACTION: Action = Action::ListRetirableGrants;
-
-    fn parse(input: Self::Input, _: &Namespace) -> Result<Self::Request, ApiError> {
-        shape::list_retirable_grants(input)
-    }
+use_case! {
+    /// Lists the grants of all keys of the account in the region that a principal may retire.
+    ListRetirableGrants(ListRetirableGrantsInput => ListRetirableGrantsRequest) -> ListGrantsOutput
+        = |input, _| shape::list_retirable_grants(input);
 }
 
 impl Read for ListRetirableGrants {
@@ -146,18 +121,9 @@ impl Read for ListRetirableGrants {
     }
 }
 
-/// Ends a grant.
-pub(crate) struct RevokeGrant;
-
-impl UseCase for RevokeGrant {
-    type Input = RevokeGrantInput;
-    type Request = RevokeGrantRequest;
-    type Output = ();
-    const ACTION: Action = Action::RevokeGrant;
-
-    fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError> {
-        shape::revoke_grant(input, namespace)
-    }
+use_case! {
+    /// Ends a grant.
+    RevokeGrant(RevokeGrantInput => RevokeGrantRequest) -> () = shape::revoke_grant;
 }
 
 impl Write for RevokeGrant {
@@ -178,18 +144,9 @@ impl Write for RevokeGrant {
     }
 }
 
-/// Ends a grant that is no longer needed.
-pub(crate) struct RetireGrant;
-
-impl UseCase for RetireGrant {
-    type Input = RetireGrantInput;
-    type Request = RetireGrantRequest;
-    type Output = ();
-    const ACTION: Action = Action::RetireGrant;
-
-    fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError> {
-        shape::retire_grant(input, namespace)
-    }
+use_case! {
+    /// Ends a grant that is no longer needed.
+    RetireGrant(RetireGrantInput => RetireGrantRequest) -> () = shape::retire_grant;
 }
 
 impl Write for RetireGrant {

@@ -4,7 +4,7 @@ use key_service::KeyMaterial;
 use state::{Applied, Command, EncryptionKey, KeyChange, KeyManager, KeyRefusal, KeyState};
 use types::{ApiError, KeyId, Namespace};
 
-use super::{SYMMETRIC_DEFAULT, arn_of, change, changes, lockout, material_id, policies, refusal, refusal_of};
+use super::{SYMMETRIC_DEFAULT, arn_of, change, lockout, material_id, policies, refusal, refusal_of};
 use crate::api::keys::{
     CancelKeyDeletionInput, CancelKeyDeletionOutput, CreateKeyInput, CreateKeyOutput, DescribeKeyInput,
     DescribeKeyOutput, DisableKeyInput, EnableKeyInput, KeyMetadata, ScheduleKeyDeletionInput,
@@ -12,6 +12,7 @@ use crate::api::keys::{
 };
 use crate::authorize::keys::NewKey;
 use crate::authorize::{Action, Authorized, may_tag};
+use crate::declare::{changes, use_case};
 use crate::door::resource_id::find;
 use crate::door::{Plan, Read, UseCase, View, Write};
 use crate::principals::missing_principal;
@@ -22,18 +23,9 @@ use crate::shape::keys::{
 
 const PENDING_DELETION: &str = "PendingDeletion";
 
-/// Makes a key.
-pub(crate) struct CreateKey;
-
-impl UseCase for CreateKey {
-    type Input = CreateKeyInput;
-    type Request = CreateKeyRequest;
-    type Output = CreateKeyOutput;
-    const ACTION: Action = Action::CreateKey;
-
-    fn parse(input: Self::Input, _: &Namespace) -> Result<Self::Request, ApiError> {
-        shape::create_key(input)
-    }
+use_case! {
+    /// Makes a key.
+    CreateKey(CreateKeyInput => CreateKeyRequest) -> CreateKeyOutput = |input, _| shape::create_key(input);
 }
 
 impl Write for CreateKey {
@@ -80,20 +72,11 @@ impl Write for CreateKey {
     }
 }
 
-/// Shows a key.
-///
-/// It is never relaxed, as nothing about keys is.
-pub(crate) struct DescribeKey;
-
-impl UseCase for DescribeKey {
-    type Input = DescribeKeyInput;
-    type Request = KeyRequest;
-    type Output = DescribeKeyOutput;
-    const ACTION: Action = Action::DescribeKey;
-
-    fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError> {
-        shape::describe_key(input, namespace)
-    }
+use_case! {
+    /// Shows a key.
+    ///
+    /// It is never relaxed, as nothing about keys is.
+    DescribeKey(DescribeKeyInput => KeyRequest) -> DescribeKeyOutput = shape::describe_key;
 }
 
 impl Read for DescribeKey {
@@ -104,27 +87,21 @@ impl Read for DescribeKey {
 }
 
 changes! {
+    type Change = KeyChange;
+
     /// Lets a key be used again.
-    EnableKey(EnableKeyInput => KeyRequest) = shape::enable_key, |_, _| KeyChange::Enable;
+    EnableKey(EnableKeyInput => KeyRequest) -> () = shape::enable_key, change = |_, _| Ok(KeyChange::Enable);
     /// Lets a key be used no more, until it is enabled again.
-    DisableKey(DisableKeyInput => KeyRequest) = shape::disable_key, |_, _| KeyChange::Disable;
+    DisableKey(DisableKeyInput => KeyRequest) -> () = shape::disable_key, change = |_, _| Ok(KeyChange::Disable);
     /// Describes a key anew.
-    UpdateKeyDescription(UpdateKeyDescriptionInput => UpdateKeyDescriptionRequest) = shape::update_key_description,
-        |request, _| KeyChange::Description(request.description.clone());
+    UpdateKeyDescription(UpdateKeyDescriptionInput => UpdateKeyDescriptionRequest) -> ()
+        = shape::update_key_description, change = |request, _| Ok(KeyChange::Description(request.description.clone()));
 }
 
-/// Has a key deleted after a waiting period, in which it is not used.
-pub(crate) struct ScheduleKeyDeletion;
-
-impl UseCase for ScheduleKeyDeletion {
-    type Input = ScheduleKeyDeletionInput;
-    type Request = ScheduleKeyDeletionRequest;
-    type Output = ScheduleKeyDeletionOutput;
-    const ACTION: Action = Action::ScheduleKeyDeletion;
-
-    fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError> {
-        shape::schedule_key_deletion(input, namespace)
-    }
+use_case! {
+    /// Has a key deleted after a waiting period, in which it is not used.
+    ScheduleKeyDeletion(ScheduleKeyDeletionInput => ScheduleKeyDeletionRequest) -> ScheduleKeyDeletionOutput
+        = shape::schedule_key_deletion;
 }
 
 impl Write for ScheduleKeyDeletion {
@@ -148,18 +125,9 @@ impl Write for ScheduleKeyDeletion {
     }
 }
 
-/// Has a key that was to be deleted stay. It is disabled then.
-pub(crate) struct CancelKeyDeletion;
-
-impl UseCase for CancelKeyDeletion {
-    type Input = CancelKeyDeletionInput;
-    type Request = KeyRequest;
-    type Output = CancelKeyDeletionOutput;
-    const ACTION: Action = Action::CancelKeyDeletion;
-
-    fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError> {
-        shape::cancel_key_deletion(input, namespace)
-    }
+use_case! {
+    /// Has a key that was to be deleted stay. It is disabled then.
+    CancelKeyDeletion(CancelKeyDeletionInput => KeyRequest) -> CancelKeyDeletionOutput = shape::cancel_key_deletion;
 }
 
 impl Write for CancelKeyDeletion {

@@ -9,9 +9,10 @@ use crate::api::keys::{
     KeyListEntry, ListKeyPoliciesInput, ListKeyPoliciesOutput, ListKeyRotationsInput, ListKeyRotationsOutput,
     ListKeysInput, ListKeysOutput, ListResourceTagsInput, ListResourceTagsOutput, RotationsListEntry,
 };
-use crate::authorize::{Action, Authorized};
+use crate::authorize::Authorized;
+use crate::declare::use_case;
 use crate::door::resource_id::find;
-use crate::door::{Read, UseCase, View};
+use crate::door::{Read, View};
 use crate::keys::policies::DEFAULT_NAME;
 use crate::shape::keys::{
     self as shape, ListKeyPoliciesRequest, ListKeyRotationsRequest, ListKeysRequest, ListResourceTagsRequest,
@@ -25,18 +26,9 @@ pub(super) fn page<T: Clone>(entries: impl Iterator<Item = T>, limit: usize) -> 
     (page, last)
 }
 
-/// Lists the keys of the account in the region.
-pub(crate) struct ListKeys;
-
-impl UseCase for ListKeys {
-    type Input = ListKeysInput;
-    type Request = ListKeysRequest;
-    type Output = ListKeysOutput;
-    const ACTION: Action = Action::ListKeys;
-
-    fn parse(input: Self::Input, _: &Namespace) -> Result<Self::Request, ApiError> {
-        shape::list_keys(input)
-    }
+use_case! {
+    /// Lists the keys of the account in the region.
+    ListKeys(ListKeysInput => ListKeysRequest) -> ListKeysOutput = |input, _| shape::list_keys(input);
 }
 
 impl Read for ListKeys {
@@ -61,18 +53,9 @@ impl Read for ListKeys {
     }
 }
 
-/// Lists the names of a key's policies, of which there is one.
-pub(crate) struct ListKeyPolicies;
-
-impl UseCase for ListKeyPolicies {
-    type Input = ListKeyPoliciesInput;
-    type Request = ListKeyPoliciesRequest;
-    type Output = ListKeyPoliciesOutput;
-    const ACTION: Action = Action::ListKeyPolicies;
-
-    fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError> {
-        shape::list_key_policies(input, namespace)
-    }
+use_case! {
+    /// Lists the names of a key's policies, of which there is one.
+    ListKeyPolicies(ListKeyPoliciesInput => ListKeyPoliciesRequest) -> ListKeyPoliciesOutput = shape::list_key_policies;
 }
 
 impl Read for ListKeyPolicies {
@@ -86,18 +69,10 @@ impl Read for ListKeyPolicies {
     }
 }
 
-/// Lists the rotations of a key, the oldest first.
-pub(crate) struct ListKeyRotations;
-
-impl UseCase for ListKeyRotations {
-    type Input = ListKeyRotationsInput;
-    type Request = ListKeyRotationsRequest;
-    type Output = ListKeyRotationsOutput;
-    const ACTION: Action = Action::ListKeyRotations;
-
-    fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError> {
-        shape::list_key_rotations(input, namespace)
-    }
+use_case! {
+    /// Lists the rotations of a key, the oldest first.
+    ListKeyRotations(ListKeyRotationsInput => ListKeyRotationsRequest) -> ListKeyRotationsOutput
+        = shape::list_key_rotations;
 }
 
 impl Read for ListKeyRotations {
@@ -133,18 +108,10 @@ fn rotation(key: &EncryptionKey, number: u32, namespace: &Namespace) -> Rotation
     }
 }
 
-/// Lists the tags of a key.
-pub(crate) struct ListResourceTags;
-
-impl UseCase for ListResourceTags {
-    type Input = ListResourceTagsInput;
-    type Request = ListResourceTagsRequest;
-    type Output = ListResourceTagsOutput;
-    const ACTION: Action = Action::ListResourceTags;
-
-    fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError> {
-        shape::list_resource_tags(input, namespace)
-    }
+use_case! {
+    /// Lists the tags of a key.
+    ListResourceTags(ListResourceTagsInput => ListResourceTagsRequest) -> ListResourceTagsOutput
+        = shape::list_resource_tags;
 }
 
 impl Read for ListResourceTags {

@@ -18,12 +18,13 @@ pub(crate) mod work;
 
 use std::sync::Arc;
 
-use state::{EncryptionKey, KeyManager, KeyRefusal, KeyState};
+use state::{Applied, EncryptionKey, KeyChange, KeyManager, KeyRefusal, KeyState};
 use types::{AliasName, ApiError, ErrorCode, KeyId, Namespace};
 
 use crate::authorize::Action;
-use crate::door::View;
+use crate::authorize::keys::NamesKey;
 use crate::door::resource_id::{KeyTarget, alias_arn, find, key_arn};
+use crate::door::{Change, Plan, View};
 
 pub(crate) use aliases::{CreateAlias, DeleteAlias, ListAliases, UpdateAlias};
 pub(crate) use crypto::{
@@ -131,54 +132,21 @@ fn arn_of_alias(name: &AliasName, namespace: &Namespace) -> String {
     alias_arn(namespace, name)
 }
 
-/// Carries out one change of one key that needs no more than the key's name.
-macro_rules! changes {
-    ($($(#[$doc:meta])* $use_case:ident($input:ty => $request:ty) = $parse:path, $change:expr;)+) => {$(
-        $(#[$doc])*
-        pub(crate) struct $use_case;
-
-        impl crate::door::UseCase for $use_case {
-            type Input = $input;
-            type Request = $request;
-            type Output = ();
-            const ACTION: crate::authorize::Action = crate::authorize::Action::$use_case;
-
-            fn parse(input: Self::Input, namespace: &types::Namespace) -> Result<Self::Request, types::ApiError> {
-                $parse(input, namespace)
-            }
-        }
-
-        impl crate::door::Write for $use_case {
-            fn plan(
-                request: &crate::authorize::Authorized<'_, Self::Request>,
-                view: &crate::door::View<'_>,
-            ) -> Result<crate::door::Plan<Self::Output>, types::ApiError> {
-                let key = crate::door::resource_id::find(&request.key, view)?;
-                let change: fn(&Self::Request, &state::EncryptionKey) -> state::KeyChange = $change;
-                Ok(crate::keys::change(key, change(request, key)))
-            }
-
-            fn output(
-                applied: state::Applied,
-                _: &Self::Request,
-                _: &crate::door::View<'_>,
-            ) -> Option<Self::Output> {
-                matches!(applied, state::Applied::KeyChanged { .. }).then_some(())
-            }
-
-            fn refused_by_key(
-                refusal: state::KeyRefusal,
-                request: &Self::Request,
-                view: &crate::door::View<'_>,
-            ) -> types::ApiError {
-                crate::keys::refusal_of(refusal, &request.key, <Self as crate::door::UseCase>::ACTION, view)
-            }
-        }
-    )+};
-}
-use changes;
-
 /// Proposes a change of a key.
-fn change<T>(key: &EncryptionKey, change: state::KeyChange) -> crate::door::Plan<T> {
-    crate::door::Plan::Propose(state::Command::ChangeKey(state::ChangeKey { key: key.id, change }))
+fn change<T>(key: &EncryptionKey, change: KeyChange) -> Plan<T> {
+    Plan::Propose(state::Command::ChangeKey(state::ChangeKey { key: key.id, change }))
+}
+
+impl<R: NamesKey> Change<R> for KeyChange {
+    fn plan<T: Default>(self, request: &R, view: &View<'_>) -> Result<Plan<T>, ApiError> {
+        Ok(change(find(request.key(), view)?, self))
+    }
+
+    fn matches(applied: &Applied) -> bool {
+        matches!(applied, Applied::KeyChanged { .. })
+    }
+
+    fn key_error(refusal: KeyRefusal, action: Action, request: &R, view: &View<'_>) -> ApiError {
+        refusal_of(refusal, request.key(), action, view)
+    }
 }

@@ -6,7 +6,8 @@ use types::{AccountId, ApiError, ErrorCode, Namespace};
 
 use super::{arn_of, change, lockout, refusal_of};
 use crate::api::keys::{GetKeyPolicyInput, GetKeyPolicyOutput, PutKeyPolicyInput};
-use crate::authorize::{Action, Authorized};
+use crate::authorize::Authorized;
+use crate::declare::use_case;
 use crate::door::resource_id::find;
 use crate::door::{Plan, Read, UseCase, View, Write};
 use crate::principals::missing_principal;
@@ -15,18 +16,9 @@ use crate::shape::keys::{self as shape, GetKeyPolicyRequest, PutKeyPolicyRequest
 /// The name of every policy of a key.
 pub(super) const DEFAULT_NAME: &str = "default";
 
-/// Gives a key another policy.
-pub(crate) struct PutKeyPolicy;
-
-impl UseCase for PutKeyPolicy {
-    type Input = PutKeyPolicyInput;
-    type Request = PutKeyPolicyRequest;
-    type Output = ();
-    const ACTION: Action = Action::PutKeyPolicy;
-
-    fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError> {
-        shape::put_key_policy(input, namespace)
-    }
+use_case! {
+    /// Gives a key another policy.
+    PutKeyPolicy(PutKeyPolicyInput => PutKeyPolicyRequest) -> () = shape::put_key_policy;
 }
 
 impl Write for PutKeyPolicy {
@@ -62,18 +54,9 @@ pub(super) fn must_be_there(policy: &Policy, view: &View<'_>) -> Result<(), ApiE
     Err(ApiError::new(ErrorCode::MalformedPolicyDocument, text))
 }
 
-/// Shows the policy of a key.
-pub(crate) struct GetKeyPolicy;
-
-impl UseCase for GetKeyPolicy {
-    type Input = GetKeyPolicyInput;
-    type Request = GetKeyPolicyRequest;
-    type Output = GetKeyPolicyOutput;
-    const ACTION: Action = Action::GetKeyPolicy;
-
-    fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError> {
-        shape::get_key_policy(input, namespace)
-    }
+use_case! {
+    /// Shows the policy of a key.
+    GetKeyPolicy(GetKeyPolicyInput => GetKeyPolicyRequest) -> GetKeyPolicyOutput = shape::get_key_policy;
 }
 
 impl Read for GetKeyPolicy {

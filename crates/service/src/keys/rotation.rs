@@ -2,42 +2,37 @@
 
 use key_service::{Barrier, KeyMaterial};
 use state::{Applied, EncryptionKey, KeyChange, KeyRefusal, KeyState, RotateKey, RotationKind};
-use types::{ApiError, Namespace, limits};
+use types::{ApiError, limits};
 
-use super::{arn_of, change, changes, refusal_of, usable};
+use super::{arn_of, change, refusal_of, usable};
 use crate::api::keys::{
     DisableKeyRotationInput, EnableKeyRotationInput, GetKeyRotationStatusInput, GetKeyRotationStatusOutput,
     RotateKeyOnDemandInput, RotateKeyOnDemandOutput,
 };
-use crate::authorize::{Action, Authorized};
+use crate::authorize::Authorized;
+use crate::declare::{changes, use_case};
 use crate::door::resource_id::find;
 use crate::door::{Plan, Read, UseCase, View, Write};
 use crate::shape::keys::{self as shape, EnableKeyRotationRequest, KeyRequest};
 
 changes! {
+    type Change = KeyChange;
+
     /// Switches the rotation of a key on. Without a period the key keeps the one that it has.
-    EnableKeyRotation(EnableKeyRotationInput => EnableKeyRotationRequest) = shape::enable_key_rotation,
-        |request, key| {
-            let known = key.rotation.map(|rotation| rotation.period_days);
-            KeyChange::Rotation(request.period_days.or(known).or(Some(limits::DEFAULT_KEY_ROTATION_DAYS)))
+    EnableKeyRotation(EnableKeyRotationInput => EnableKeyRotationRequest) -> () = shape::enable_key_rotation,
+        change = |request, view| {
+            let known = find(&request.key, view)?.rotation.map(|rotation| rotation.period_days);
+            Ok(KeyChange::Rotation(request.period_days.or(known).or(Some(limits::DEFAULT_KEY_ROTATION_DAYS))))
         };
     /// Has a key rotate by itself no more.
-    DisableKeyRotation(DisableKeyRotationInput => KeyRequest) = shape::disable_key_rotation,
-        |_, _| KeyChange::Rotation(None);
+    DisableKeyRotation(DisableKeyRotationInput => KeyRequest) -> () = shape::disable_key_rotation,
+        change = |_, _| Ok(KeyChange::Rotation(None));
 }
 
-/// Shows how a key rotates.
-pub(crate) struct GetKeyRotationStatus;
-
-impl UseCase for GetKeyRotationStatus {
-    type Input = GetKeyRotationStatusInput;
-    type Request = KeyRequest;
-    type Output = GetKeyRotationStatusOutput;
-    const ACTION: Action = Action::GetKeyRotationStatus;
-
-    fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError> {
-        shape::get_key_rotation_status(input, namespace)
-    }
+use_case! {
+    /// Shows how a key rotates.
+    GetKeyRotationStatus(GetKeyRotationStatusInput => KeyRequest) -> GetKeyRotationStatusOutput
+        = shape::get_key_rotation_status;
 }
 
 impl Read for GetKeyRotationStatus {
@@ -55,18 +50,9 @@ impl Read for GetKeyRotationStatus {
     }
 }
 
-/// Gives a key new material now.
-pub(crate) struct RotateKeyOnDemand;
-
-impl UseCase for RotateKeyOnDemand {
-    type Input = RotateKeyOnDemandInput;
-    type Request = KeyRequest;
-    type Output = RotateKeyOnDemandOutput;
-    const ACTION: Action = Action::RotateKeyOnDemand;
-
-    fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError> {
-        shape::rotate_key_on_demand(input, namespace)
-    }
+use_case! {
+    /// Gives a key new material now.
+    RotateKeyOnDemand(RotateKeyOnDemandInput => KeyRequest) -> RotateKeyOnDemandOutput = shape::rotate_key_on_demand;
 }
 
 impl Write for RotateKeyOnDemand {

@@ -7,14 +7,14 @@ use api::{Output, Told, Writer, answers};
 use state::{Alarm, AlarmEvent, AlarmEventKind, AlarmState, Metric, MetricWatch, Watched};
 use types::{ApiError, Namespace, Steps, Timestamp};
 
+use super::Monitor;
 use super::alarms::NAMES;
 use super::shape::{
     self, NAME, bad_token, metric_bytes, over_budget, page, page_length, page_size, refused, told_dimensions,
 };
-use super::{Monitor, use_case};
 use crate::api::monitoring::{DescribeAlarmHistoryInput, DescribeAlarmsForMetricInput, DescribeAlarmsInput};
 use crate::authorize::Authorized;
-use crate::declare::no_resource;
+use crate::declare::{no_resource, use_case};
 use crate::door::{Read, View};
 use crate::shape::constraints::Constraints;
 
@@ -36,11 +36,11 @@ pub(super) const ORDERS: [(&str, bool); 2] = [("TimestampDescending", false), ("
 
 use_case! {
     /// Lists alarms by name.
-    DescribeAlarms: DescribeAlarms, DescribeAlarmsInput => alarms_query => AlarmsQuery => Alarms;
+    DescribeAlarms(DescribeAlarmsInput => AlarmsQuery) -> Alarms = alarms_query;
     /// Lists the alarms on one metric.
-    DescribeAlarmsForMetric: DescribeAlarmsForMetric, DescribeAlarmsForMetricInput => metric_query => MetricQuery => AlarmsOfMetric;
+    DescribeAlarmsForMetric(DescribeAlarmsForMetricInput => MetricQuery) -> AlarmsOfMetric = metric_query;
     /// Lists the changes of alarms, those of deleted ones too.
-    DescribeAlarmHistory: DescribeAlarmHistory, DescribeAlarmHistoryInput => history_query => HistoryQuery => History;
+    DescribeAlarmHistory(DescribeAlarmHistoryInput => HistoryQuery) -> History = history_query;
 }
 
 no_resource!(AlarmsQuery, MetricQuery, HistoryQuery);

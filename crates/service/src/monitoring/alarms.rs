@@ -12,12 +12,12 @@ use super::shape::{self, NAME, refused};
 use super::subject::{On, Subject};
 use super::topic_policy::state_edits;
 use super::topics::is_topic_name;
-use super::{plain_write, use_case};
 use crate::api::monitoring::{
     DeleteAlarmsInput, DisableAlarmActionsInput, EnableAlarmActionsInput, PutCompositeAlarmInput, PutMetricAlarmInput,
     SetAlarmStateInput,
 };
 use crate::authorize::{Action, also_allowed, may_tag};
+use crate::declare::changes;
 use crate::door::View;
 use crate::shape::constraints::Constraints;
 
@@ -27,28 +27,23 @@ const ACTIONS: usize = 5;
 pub(super) const NAMES: usize = 100;
 const HOUR: i64 = 60 * 60;
 
-use_case! {
-    /// Makes an alarm on a metric, or replaces all of one but its state and its tags.
-    PutMetricAlarm: PutMetricAlarm, PutMetricAlarmInput => metric_alarm => On<AlarmTerms> => ();
-    /// The same for an alarm on other alarms.
-    PutCompositeAlarm: PutCompositeAlarm, PutCompositeAlarmInput => composite_alarm => On<AlarmTerms> => ();
-    /// Gives an alarm a state until its next evaluation. Its actions run.
-    SetAlarmState: SetAlarmState, SetAlarmStateInput => new_state => On<NewState> => ();
-    /// Lets alarms tell their topics.
-    EnableAlarmActions: EnableAlarmActions, EnableAlarmActionsInput => |input, home| named(input.alarm_names, home) => Named => ();
-    /// Keeps alarms from telling their topics.
-    DisableAlarmActions: DisableAlarmActions, DisableAlarmActionsInput => |input, home| named(input.alarm_names, home) => Named => ();
-    /// Deletes the known ones among some alarms.
-    DeleteAlarms: DeleteAlarms, DeleteAlarmsInput => |input, home| named(input.alarm_names, home) => Named => ();
-}
+changes! {
+    type Change = Option<Command>;
 
-plain_write! {
-    PutMetricAlarm = put;
-    PutCompositeAlarm = put;
-    SetAlarmState = set_state;
-    EnableAlarmActions = |request, view| enable(request, view, Action::EnableAlarmActions, true);
-    DisableAlarmActions = |request, view| enable(request, view, Action::DisableAlarmActions, false);
-    DeleteAlarms = delete;
+    /// Makes an alarm on a metric, or replaces all of one but its state and its tags.
+    PutMetricAlarm(PutMetricAlarmInput => On<AlarmTerms>) -> () = metric_alarm, change = put;
+    /// The same for an alarm on other alarms.
+    PutCompositeAlarm(PutCompositeAlarmInput => On<AlarmTerms>) -> () = composite_alarm, change = put;
+    /// Gives an alarm a state until its next evaluation. Its actions run.
+    SetAlarmState(SetAlarmStateInput => On<NewState>) -> () = new_state, change = set_state;
+    /// Lets alarms tell their topics.
+    EnableAlarmActions(EnableAlarmActionsInput => Named) -> () = |input, home| named(input.alarm_names, home),
+        change = |request, view| enable(request, view, Action::EnableAlarmActions, true);
+    /// Keeps alarms from telling their topics.
+    DisableAlarmActions(DisableAlarmActionsInput => Named) -> () = |input, home| named(input.alarm_names, home),
+        change = |request, view| enable(request, view, Action::DisableAlarmActions, false);
+    /// Deletes the known ones among some alarms.
+    DeleteAlarms(DeleteAlarmsInput => Named) -> () = |input, home| named(input.alarm_names, home), change = delete;
 }
 
 /// A request on several alarms. The first one is its subject.

@@ -12,12 +12,11 @@ use super::log_group::{group, pattern};
 use super::shape::{self, NAME, invalid, over_budget, page, page_size};
 use super::subject::{LOG_GROUP, On};
 use super::workers::offload;
-use super::{plain_write, use_case};
 use crate::api::logs::{
     DeleteMetricFilterInput, DescribeMetricFiltersInput, PutMetricFilterInput, TestMetricFilterInput,
 };
 use crate::authorize::Authorized;
-use crate::declare::no_resource;
+use crate::declare::{changes, no_resource, use_case};
 use crate::door::{Read, View};
 use crate::shape::constraints::Constraints;
 
@@ -28,23 +27,23 @@ const PAGE: u16 = 50;
 const TESTED_TEXTS: usize = 50;
 
 use_case! {
-    /// Makes or replaces a filter. It counts the records from now on.
-    PutMetricFilter: PutMetricFilter, PutMetricFilterInput => new_filter => On<(Arc<str>, FilterTerms)> => ();
-    /// Deletes a filter. Its points stay.
-    DeleteMetricFilter: DeleteMetricFilter, DeleteMetricFilterInput => named_filter => On<Arc<str>> => ();
     /// Lists filters by name.
-    DescribeMetricFilters: DescribeMetricFilters, DescribeMetricFiltersInput => filters_query => On<FiltersQuery> => Filters;
+    DescribeMetricFilters(DescribeMetricFiltersInput => On<FiltersQuery>) -> Filters = filters_query;
     /// Tries a pattern on texts of the caller.
-    TestMetricFilter: TestMetricFilter, TestMetricFilterInput => trial => Trial => Matches;
+    TestMetricFilter(TestMetricFilterInput => Trial) -> Matches = trial;
 }
 
-plain_write! {
-    PutMetricFilter = |request, view| {
+changes! {
+    type Change = Option<Command>;
+
+    /// Makes or replaces a filter. It counts the records from now on.
+    PutMetricFilter(PutMetricFilterInput => On<(Arc<str>, FilterTerms)>) -> () = new_filter, change = |request, view| {
         request.subject.must_be_the_log_group()?;
         let (name, terms) = request.asked.clone();
         Ok(Some(Command::PutMetricFilter(state::PutMetricFilter { home: view.namespace.clone(), name, terms: Some(terms) })))
     };
-    DeleteMetricFilter = |request, view| {
+    /// Deletes a filter. Its points stay.
+    DeleteMetricFilter(DeleteMetricFilterInput => On<Arc<str>>) -> () = named_filter, change = |request, view| {
         request.subject.must_be_the_log_group()?;
         let (home, name) = (view.namespace.clone(), request.asked.clone());
         match view.state().monitoring().filter(&home, &name) {

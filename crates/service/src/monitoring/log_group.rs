@@ -9,11 +9,10 @@ use types::{ApiError, ErrorCode, Namespace, Steps, Timestamp, limits};
 
 use super::shape::{invalid, over_budget, page_size};
 use super::subject::{LOG_GROUP, On, Subject};
-use super::use_case;
 use super::workers::offload;
 use crate::api::logs::{DescribeLogGroupsInput, DescribeLogStreamsInput, FilterLogEventsInput};
 use crate::authorize::Authorized;
-use crate::declare::no_resource;
+use crate::declare::{no_resource, use_case};
 use crate::door::{Read, View};
 use crate::shape::constraints::Constraints;
 
@@ -28,11 +27,11 @@ const DAYS: u64 = 90;
 
 use_case! {
     /// Names the log group.
-    DescribeLogGroups: DescribeLogGroups, DescribeLogGroupsInput => groups_query => GroupsQuery => Groups;
+    DescribeLogGroups(DescribeLogGroupsInput => GroupsQuery) -> Groups = groups_query;
     /// Names its stream.
-    DescribeLogStreams: DescribeLogStreams, DescribeLogStreamsInput => streams_query => On<bool> => Streams;
+    DescribeLogStreams(DescribeLogStreamsInput => On<bool>) -> Streams = streams_query;
     /// Reads the records that have a pattern, the oldest one first.
-    FilterLogEvents: FilterLogEvents, FilterLogEventsInput => events_query => On<EventsQuery> => Events;
+    FilterLogEvents(FilterLogEventsInput => On<EventsQuery>) -> Events = events_query;
 }
 
 /// A search for groups: true if it finds the one that there is.

@@ -67,7 +67,6 @@ pub(crate) use self::tags::{
 pub(crate) use self::topics::{CreateTopic, DeleteTopic, GetTopicAttributes, ListTopics, SetTopicAttributes};
 pub(crate) use self::usage::GetUsageReport;
 use self::workers::Workers;
-use crate::declare::{plain_write, use_case};
 use crate::door::Door;
 use crate::reach::{Destinations, Reach};
 use crate::replicated::Replicated;

@@ -5,9 +5,9 @@ use state::{Command, Datum, Point, PutPoints, SeriesKind};
 use types::{ApiError, Decimal, ErrorCode, Namespace, Timestamp, limits};
 
 use super::shape::{self, NAME, combination, invalid, missing};
-use super::{plain_write, use_case};
 use crate::api::monitoring::{MetricDatumInput, PutMetricDataInput, StatisticSetInput};
 use crate::authorize::{Conditions, Object, Target};
+use crate::declare::changes;
 use crate::door::View;
 use crate::shape::constraints::Constraints;
 
@@ -21,13 +21,11 @@ const VALUE_BYTES: usize = 40;
 const OLDEST_DAYS: u32 = 14;
 const AHEAD_SECONDS: u64 = 2 * 60 * 60;
 
-use_case! {
-    /// Adds points to metrics: all of a request, or none.
-    PutMetricData: PutMetricData, PutMetricDataInput => parse => NewPoints => ();
-}
+changes! {
+    type Change = Option<Command>;
 
-plain_write! {
-    PutMetricData = plan;
+    /// Adds points to metrics: all of a request, or none.
+    PutMetricData(PutMetricDataInput => NewPoints) -> () = parse, change = plan;
 }
 
 pub(crate) struct NewPoints {

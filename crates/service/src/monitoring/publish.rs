@@ -6,11 +6,12 @@ use base64::engine::general_purpose::STANDARD;
 use state::{Applied, Command, MessageAttribute, NoticeText};
 use types::{ApiError, Namespace};
 
+use super::new_id;
 use super::shape::invalid;
 use super::subject::{On, Subject};
-use super::{new_id, use_case};
 use crate::api::topics::{MessageAttributeInput, PublishInput};
 use crate::authorize::Authorized;
+use crate::declare::use_case;
 use crate::door::{Plan, View, Write};
 
 // Source of the bounds: SNS API reference, Publish.
@@ -20,7 +21,7 @@ const ATTRIBUTES: usize = 10;
 
 use_case! {
     /// Stores a message until the leader has sent it.
-    Publish: Publish, PublishInput => parse => On<NoticeText> => Published;
+    Publish(PublishInput => On<NoticeText>) -> Published = parse;
 }
 
 fn parse(input: PublishInput, home: &Namespace) -> Result<On<NoticeText>, ApiError> {

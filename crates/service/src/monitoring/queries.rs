@@ -13,11 +13,10 @@ use super::shape::{
     self, DIMENSIONS, NAME, bad_token, combination, invalid, metric_bytes, missing, over_budget, page, page_length,
     refused, told_dimensions,
 };
-use super::use_case;
 use super::workers::offload;
 use crate::api::monitoring::{GetMetricDataInput, GetMetricStatisticsInput, ListMetricsInput, MetricDataQueryInput};
 use crate::authorize::Authorized;
-use crate::declare::no_resource;
+use crate::declare::{no_resource, use_case};
 use crate::door::{Read, View};
 use crate::shape::constraints::Constraints;
 
@@ -33,11 +32,11 @@ const DAY_SECONDS: u64 = 24 * HOUR_SECONDS;
 
 use_case! {
     /// Reads one statistic each of several metrics.
-    GetMetricData: GetMetricData, GetMetricDataInput => data_query => DataQuery => Results;
+    GetMetricData(GetMetricDataInput => DataQuery) -> Results = data_query;
     /// Reads several statistics of one metric.
-    GetMetricStatistics: GetMetricStatistics, GetMetricStatisticsInput => statistics_query => StatisticsQuery => Datapoints;
+    GetMetricStatistics(GetMetricStatisticsInput => StatisticsQuery) -> Datapoints = statistics_query;
     /// Lists the metrics that have recent points.
-    ListMetrics: ListMetrics, ListMetricsInput => list_query => ListQuery => Metrics;
+    ListMetrics(ListMetricsInput => ListQuery) -> Metrics = list_query;
 }
 
 no_resource!(DataQuery, StatisticsQuery, ListQuery);

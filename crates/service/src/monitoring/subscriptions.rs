@@ -13,14 +13,14 @@ use super::endpoint::{Endpoint, masked, without_credentials};
 use super::shape::{self, invalid, page};
 use super::subject::{On, Subject};
 use super::topics::{Attributes, one_page, topic};
-use super::{Monitor, new_id, plain_write, use_case};
+use super::{Monitor, new_id};
 use crate::api::topics::{
     GetSubscriptionAttributesInput, ListSubscriptionsByTopicInput, ListSubscriptionsInput,
     SetSubscriptionAttributesInput, SubscribeInput, UnsubscribeInput,
 };
 use crate::authorize::{Action, Authorized, Conditions, Object, Target};
 use crate::caller::{Answer, Caller};
-use crate::declare::no_resource;
+use crate::declare::{changes, no_resource, use_case};
 use crate::door::{Door, Plan, Read, UseCase, View, Write};
 use crate::replicated::Replicated;
 
@@ -32,35 +32,37 @@ const NOT_ALLOWED: &str = "Invalid parameter: Endpoint Reason: the nodes may not
                            allows receivers in the section [notify] of their configuration.";
 
 use_case! {
-    /// Ends a subscription, if it is there.
-    Unsubscribe: Unsubscribe, UnsubscribeInput => |input, home| subscription(input.subscription_arn, home) => On<String> => ();
     /// Lists the subscriptions of all topics.
-    ListSubscriptions: ListSubscriptions, ListSubscriptionsInput => listing => Listing => Subscriptions;
+    ListSubscriptions(ListSubscriptionsInput => Listing) -> Subscriptions = listing;
     /// Lists the subscriptions of one topic, which fit into one page.
-    ListSubscriptionsByTopic: ListSubscriptionsByTopic, ListSubscriptionsByTopicInput
-        => |input, home| one_page(input.next_token.as_deref()).and_then(|()| topic(input.topic_arn, home)) => On<()> => Subscriptions;
+    ListSubscriptionsByTopic(ListSubscriptionsByTopicInput => On<()>) -> Subscriptions
+        = |input, home| one_page(input.next_token.as_deref()).and_then(|()| topic(input.topic_arn, home));
     /// Describes a subscription.
-    GetSubscriptionAttributes: GetSubscriptionAttributes, GetSubscriptionAttributesInput
-        => |input, home| subscription(input.subscription_arn, home) => On<String> => Attributes;
-    /// Changes an attribute of a subscription.
-    SetSubscriptionAttributes: SetSubscriptionAttributes, SetSubscriptionAttributesInput => new_attribute => On<NewAttribute> => ();
+    GetSubscriptionAttributes(GetSubscriptionAttributesInput => On<String>) -> Attributes
+        = |input, home| subscription(input.subscription_arn, home);
 }
 
-plain_write! {
-    Unsubscribe = |request, view| {
-        let topic = request.subject.find_topic(view).filter(|topic| topic.subscription(&request.asked).is_some());
-        Ok(topic.map(|topic| with_subscriptions(topic, |all| all.retain(|one| *one.id != *request.asked))))
-    };
-    SetSubscriptionAttributes = |request, view| {
-        let NewAttribute { id, name, value } = &request.asked;
-        let (topic, known) = existing(&request.subject, id, view)?;
-        let mut changed = known.clone();
-        set(&mut changed, name, value)?;
-        if name.starts_with("FilterPolicy") {
-            check_filter_policy(&changed)?;
-        }
-        Ok(Some(with_subscriptions(topic, |all| all.iter_mut().filter(|one| *one == known).for_each(|one| *one = changed.clone()))))
-    };
+changes! {
+    type Change = Option<Command>;
+
+    /// Ends a subscription, if it is there.
+    Unsubscribe(UnsubscribeInput => On<String>) -> () = |input, home| subscription(input.subscription_arn, home),
+        change = |request, view| {
+            let topic = request.subject.find_topic(view).filter(|topic| topic.subscription(&request.asked).is_some());
+            Ok(topic.map(|topic| with_subscriptions(topic, |all| all.retain(|one| *one.id != *request.asked))))
+        };
+    /// Changes an attribute of a subscription.
+    SetSubscriptionAttributes(SetSubscriptionAttributesInput => On<NewAttribute>) -> () = new_attribute,
+        change = |request, view| {
+            let NewAttribute { id, name, value } = &request.asked;
+            let (topic, known) = existing(&request.subject, id, view)?;
+            let mut changed = known.clone();
+            set(&mut changed, name, value)?;
+            if name.starts_with("FilterPolicy") {
+                check_filter_policy(&changed)?;
+            }
+            Ok(Some(with_subscriptions(topic, |all| all.iter_mut().filter(|one| *one == known).for_each(|one| *one = changed.clone()))))
+        };
 }
 
 impl<R: Replicated> Door<R> {

@@ -10,34 +10,39 @@ use super::alarms::edit;
 use super::log_group::group;
 use super::shape::{self, invalid};
 use super::subject::{On, Subject};
-use super::{plain_write, use_case};
 use crate::api::{TagInput, logs, monitoring, topics};
 use crate::authorize::Authorized;
+use crate::declare::{changes, use_case};
 use crate::door::{Read, View};
 use crate::shape::constraints::Constraints;
 
 use_case! {
-    /// Adds tags to an alarm, or gives its tags other values.
-    TagAlarm: TagAlarm, monitoring::TagResourceInput => |input, home| tag(alarm(input.resource_arn, home)?, input.tags) => On<()> => Done;
-    /// Takes tags off an alarm.
-    UntagAlarm: UntagAlarm, monitoring::UntagResourceInput => |input, home| untag(alarm(input.resource_arn, home)?, input.tag_keys) => On<()> => Done;
     /// Lists the tags of an alarm.
-    ListAlarmTags: ListAlarmTags, monitoring::ListTagsForResourceInput => |input, home| Ok(alarm(input.resource_arn, home)?.with(())) => On<()> => Tags;
-    /// Adds tags to a topic, or gives its tags other values.
-    TagTopic: TagTopic, topics::TagResourceInput => |input, home| tag(topic(input.resource_arn, home)?, input.tags) => On<()> => Done;
-    /// Takes tags off a topic.
-    UntagTopic: UntagTopic, topics::UntagResourceInput => |input, home| untag(topic(input.resource_arn, home)?, input.tag_keys) => On<()> => Done;
+    ListAlarmTags(monitoring::ListTagsForResourceInput => On<()>) -> Tags
+        = |input, home| Ok(alarm(input.resource_arn, home)?.with(()));
     /// Lists the tags of a topic.
-    ListTopicTags: ListTopicTags, topics::ListTagsForResourceInput => |input, home| Ok(topic(input.resource_arn, home)?.with(())) => On<()> => Tags;
+    ListTopicTags(topics::ListTagsForResourceInput => On<()>) -> Tags
+        = |input, home| Ok(topic(input.resource_arn, home)?.with(()));
     /// Lists the tags of the log group, which has none. Terraform calls this when it reads the group.
-    ListLogGroupTags: ListLogGroupTags, logs::ListTagsForResourceInput => |input, home| Ok(group(input.resource_arn, home)?.with(())) => On<()> => LogGroupTags;
+    ListLogGroupTags(logs::ListTagsForResourceInput => On<()>) -> LogGroupTags
+        = |input, home| Ok(group(input.resource_arn, home)?.with(()));
 }
 
-plain_write! {
-    TagAlarm = retag_alarm;
-    UntagAlarm = retag_alarm;
-    TagTopic = retag_topic;
-    UntagTopic = retag_topic;
+changes! {
+    type Change = Option<Command>;
+
+    /// Adds tags to an alarm, or gives its tags other values.
+    TagAlarm(monitoring::TagResourceInput => On<()>) -> Done
+        = |input, home| tag(alarm(input.resource_arn, home)?, input.tags), change = retag_alarm;
+    /// Takes tags off an alarm.
+    UntagAlarm(monitoring::UntagResourceInput => On<()>) -> Done
+        = |input, home| untag(alarm(input.resource_arn, home)?, input.tag_keys), change = retag_alarm;
+    /// Adds tags to a topic, or gives its tags other values.
+    TagTopic(topics::TagResourceInput => On<()>) -> Done
+        = |input, home| tag(topic(input.resource_arn, home)?, input.tags), change = retag_topic;
+    /// Takes tags off a topic.
+    UntagTopic(topics::UntagResourceInput => On<()>) -> Done
+        = |input, home| untag(topic(input.resource_arn, home)?, input.tag_keys), change = retag_topic;
 }
 
 impl Read for ListAlarmTags {

@@ -10,12 +10,11 @@ use types::{ApiError, Namespace};
 use super::shape::{self, invalid};
 use super::subject::{On, Subject};
 use super::topic_policy::{TopicPolicy, policy_text};
-use super::{plain_write, use_case};
 use crate::api::topics::{
     CreateTopicInput, DeleteTopicInput, GetTopicAttributesInput, ListTopicsInput, SetTopicAttributesInput,
 };
 use crate::authorize::{Action, Authorized, also_allowed, may_tag};
-use crate::declare::no_resource;
+use crate::declare::{changes, no_resource, use_case};
 use crate::door::{Plan, Read, View, Write};
 
 const DISPLAY_NAME: &str = "DisplayName";
@@ -26,20 +25,22 @@ const FEEDBACK_PROTOCOLS: [&str; 5] = ["Application", "Firehose", "HTTP", "Lambd
 
 use_case! {
     /// Makes a topic, unless it is there with the same terms.
-    CreateTopic: CreateTopic, CreateTopicInput => new_topic => On<Settings> => NamedTopic;
-    /// Deletes a topic with its subscriptions, if it is there.
-    DeleteTopic: DeleteTopic, DeleteTopicInput => |input, home| topic(input.topic_arn, home) => On<()> => ();
+    CreateTopic(CreateTopicInput => On<Settings>) -> NamedTopic = new_topic;
     /// Lists all topics of a region, which fit into one page.
-    ListTopics: ListTopics, ListTopicsInput => |input, _| one_page(input.next_token.as_deref()).map(|()| AllTopics) => AllTopics => Topics;
+    ListTopics(ListTopicsInput => AllTopics) -> Topics
+        = |input, _| one_page(input.next_token.as_deref()).map(|()| AllTopics);
     /// Describes a topic.
-    GetTopicAttributes: GetTopicAttributes, GetTopicAttributesInput => |input, home| topic(input.topic_arn, home) => On<()> => Attributes;
-    /// Changes the display name or the policy of a topic.
-    SetTopicAttributes: SetTopicAttributes, SetTopicAttributesInput => new_attribute => On<Settings> => ();
+    GetTopicAttributes(GetTopicAttributesInput => On<()>) -> Attributes = |input, home| topic(input.topic_arn, home);
 }
 
-plain_write! {
-    DeleteTopic = |request, view| Ok(request.subject.find_topic(view).map(|topic| Command::PutTopic(topic.with(None))));
-    SetTopicAttributes = |request, view| {
+changes! {
+    type Change = Option<Command>;
+
+    /// Deletes a topic with its subscriptions, if it is there.
+    DeleteTopic(DeleteTopicInput => On<()>) -> () = |input, home| topic(input.topic_arn, home),
+        change = |request, view| Ok(request.subject.find_topic(view).map(|topic| Command::PutTopic(topic.with(None))));
+    /// Changes the display name or the policy of a topic.
+    SetTopicAttributes(SetTopicAttributesInput => On<Settings>) -> () = new_attribute, change = |request, view| {
         let topic = request.subject.existing_topic(view)?;
         let terms = changed_terms(request, &topic.terms, view)?;
         Ok((terms != topic.terms).then(|| Command::PutTopic(topic.with(Some(terms)))))

@@ -8,15 +8,16 @@ use api::answers;
 use policy::Scope;
 use types::{ApiError, ErrorCode, Month, Namespace, limits};
 
+use super::Monitor;
 use super::shape::refused;
-use super::{Monitor, use_case};
 use crate::api::monitoring::GetUsageReportInput;
 use crate::authorize::{Action, Authorized, Object, Target, also_allowed};
+use crate::declare::use_case;
 use crate::door::{Read, View};
 
 use_case! {
     /// Reports the usage of a month and its cost.
-    GetUsageReport: DescribeUsage, GetUsageReportInput => parse => UsageQuery => UsageReport;
+    GetUsageReport(GetUsageReportInput => UsageQuery) -> UsageReport = parse, action = DescribeUsage;
 }
 
 pub(crate) struct UsageQuery {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use futures_util::future::join_all;
 use state::Secret;
-use types::{ApiError, Namespace};
+use types::ApiError;
 
 use super::get::current;
 use super::list::page;
@@ -12,24 +12,17 @@ use super::next_token::Lister;
 use crate::api::{BatchErrorOutput, BatchGetSecretValueInput, BatchGetSecretValueOutput};
 use crate::authorize::secrets::CurrentValue;
 use crate::authorize::{Action, Authorized, Target, authorize};
-use crate::door::{Read, UseCase, View};
+use crate::declare::use_case;
+use crate::door::{Read, View};
 use crate::shape::{self, BatchGetSecretValueRequest, NamedSecret};
 
 /// Steps of opening the longest value.
 const STEPS_PER_VALUE: u64 = 1 << 16;
 
-/// Reads the current values of several secrets: each as GetSecretValue would, and each failing alone.
-pub(crate) struct BatchGetSecretValue;
-
-impl UseCase for BatchGetSecretValue {
-    type Input = BatchGetSecretValueInput;
-    type Request = BatchGetSecretValueRequest;
-    type Output = BatchGetSecretValueOutput;
-    const ACTION: Action = Action::BatchGetSecretValue;
-
-    fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError> {
-        shape::batch_get_secret_value(input, namespace)
-    }
+use_case! {
+    /// Reads the current values of several secrets: each as GetSecretValue would, and each failing alone.
+    BatchGetSecretValue(BatchGetSecretValueInput => BatchGetSecretValueRequest) -> BatchGetSecretValueOutput
+        = shape::batch_get_secret_value;
 }
 
 /// A secret of a batch by the name that an error gives it, and the view of the account that it is in.

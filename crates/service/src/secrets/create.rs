@@ -1,32 +1,24 @@
 //! CreateSecret.
 
 use state::{Applied, Command};
-use types::{ApiError, Namespace};
+use types::ApiError;
 
 use super::default_key::{KeyOfSecret, given_alias, kms_key_id};
 use super::key_use::{may_put_under, seal};
 use super::replication::{describe, new_replicas, no_cross_account, record_overwritten};
 use crate::api::{CreateSecretInput, CreateSecretOutput};
 use crate::authorize::{Action, Authorized, also_allowed, may_tag};
-use crate::door::{Plan, UseCase, View, Write};
+use crate::declare::use_case;
+use crate::door::{Plan, View, Write};
 use crate::shape::{self, CreateSecretRequest};
 use crate::vault::{SealingKeys, VersionOf};
 
-/// Makes a secret, with or without a first version.
-///
-/// Whether the name is free, and whether the token was used before, is for `apply` to say: the command is proposed
-/// in any case, and a retry is answered with the secret that it finds.
-pub(crate) struct CreateSecret;
-
-impl UseCase for CreateSecret {
-    type Input = CreateSecretInput;
-    type Request = CreateSecretRequest;
-    type Output = CreateSecretOutput;
-    const ACTION: Action = Action::CreateSecret;
-
-    fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError> {
-        shape::create_secret(input, namespace)
-    }
+use_case! {
+    /// Makes a secret, with or without a first version.
+    ///
+    /// Whether the name is free, and whether the token was used before, is for `apply` to say: the command is proposed
+    /// in any case, and a retry is answered with the secret that it finds.
+    CreateSecret(CreateSecretInput => CreateSecretRequest) -> CreateSecretOutput = shape::create_secret;
 }
 
 impl Write for CreateSecret {

@@ -1,28 +1,20 @@
 //! DeleteSecret.
 
 use state::{Applied, Command, DeleteMode};
-use types::{ApiError, ErrorCode, Namespace, SecretId};
+use types::{ApiError, ErrorCode, SecretId};
 
 use super::new_arn;
 use crate::api::{DeleteSecretInput, DeleteSecretOutput};
-use crate::authorize::{Action, Authorized};
+use crate::authorize::Authorized;
+use crate::declare::use_case;
 use crate::door::resource_id::SecretTarget;
-use crate::door::{Plan, UseCase, View, Write};
+use crate::door::{Plan, View, Write};
 use crate::record::DeletionEvent;
 use crate::shape::{self, DeleteSecretRequest};
 
-/// Schedules a secret for deletion, anew where it is scheduled already, or deletes it at once.
-pub(crate) struct DeleteSecret;
-
-impl UseCase for DeleteSecret {
-    type Input = DeleteSecretInput;
-    type Request = DeleteSecretRequest;
-    type Output = DeleteSecretOutput;
-    const ACTION: Action = Action::DeleteSecret;
-
-    fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError> {
-        shape::delete_secret(input, namespace)
-    }
+use_case! {
+    /// Schedules a secret for deletion, anew where it is scheduled already, or deletes it at once.
+    DeleteSecret(DeleteSecretInput => DeleteSecretRequest) -> DeleteSecretOutput = shape::delete_secret;
 }
 
 impl Write for DeleteSecret {

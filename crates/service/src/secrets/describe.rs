@@ -1,26 +1,18 @@
 //! DescribeSecret, and the description that listings share.
 
 use state::{Secret, State};
-use types::{ApiError, Namespace};
+use types::ApiError;
 
 use super::{replication, rotation};
 use crate::api::{DescribeSecretInput, SecretDescription};
-use crate::authorize::{Action, Authorized};
-use crate::door::{Read, UseCase, View};
+use crate::authorize::Authorized;
+use crate::declare::use_case;
+use crate::door::{Read, View};
 use crate::shape::{self, DescribeSecretRequest};
 
-/// Reads a secret's metadata, also while it is scheduled for deletion.
-pub(crate) struct DescribeSecret;
-
-impl UseCase for DescribeSecret {
-    type Input = DescribeSecretInput;
-    type Request = DescribeSecretRequest;
-    type Output = SecretDescription;
-    const ACTION: Action = Action::DescribeSecret;
-
-    fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError> {
-        shape::describe_secret(input, namespace)
-    }
+use_case! {
+    /// Reads a secret's metadata, also while it is scheduled for deletion.
+    DescribeSecret(DescribeSecretInput => DescribeSecretRequest) -> SecretDescription = shape::describe_secret;
 }
 
 impl Read for DescribeSecret {

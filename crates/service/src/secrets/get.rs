@@ -1,27 +1,19 @@
 //! GetSecretValue.
 
 use state::{Secret, VersionEntry};
-use types::{ApiError, ErrorCode, Namespace, StagingLabel, VersionId};
+use types::{ApiError, ErrorCode, StagingLabel, VersionId};
 
 use super::key_use;
 use crate::api::{GetSecretValueInput, GetSecretValueOutput};
-use crate::authorize::{Action, Authorized};
-use crate::door::{Read, UseCase, View};
+use crate::authorize::Authorized;
+use crate::declare::use_case;
+use crate::door::{Read, View};
 use crate::shape::{self, GetSecretValueRequest};
 use crate::vault::SecretValue;
 
-/// Reads a version's value, by id, by label, or the current one.
-pub(crate) struct GetSecretValue;
-
-impl UseCase for GetSecretValue {
-    type Input = GetSecretValueInput;
-    type Request = GetSecretValueRequest;
-    type Output = GetSecretValueOutput;
-    const ACTION: Action = Action::GetSecretValue;
-
-    fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError> {
-        shape::get_secret_value(input, namespace)
-    }
+use_case! {
+    /// Reads a version's value, by id, by label, or the current one.
+    GetSecretValue(GetSecretValueInput => GetSecretValueRequest) -> GetSecretValueOutput = shape::get_secret_value;
 }
 
 impl Read for GetSecretValue {

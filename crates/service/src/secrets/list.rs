@@ -11,15 +11,16 @@ use std::ops::Bound::{self, Excluded, Included, Unbounded};
 use std::sync::Arc;
 
 use state::{DateOrder, NamespaceIndex, Secret, SecretDate, SecretUid};
-use types::{ApiError, Namespace, SecretName, limits};
+use types::{ApiError, SecretName, limits};
 
 use super::DateOrders;
 use super::describe::describe;
 use super::filter::{Filters, name_prefix};
 use super::next_token::{Lister, Listing, Position};
 use crate::api::{ListSecretsInput, ListSecretsOutput};
-use crate::authorize::{Action, Authorized};
-use crate::door::{Read, UseCase, View};
+use crate::authorize::Authorized;
+use crate::declare::use_case;
+use crate::door::{Read, View};
 use crate::shape::{self, ListSecretsRequest, SortBy};
 
 /// Steps of looking at one secret, its filters apart.
@@ -34,18 +35,9 @@ const FEW: usize = 1_000;
 /// The part of a request's steps after which a page ends, if another one can go on there.
 const PART_OF_A_PAGE: u64 = 4;
 
-/// Lists the metadata of secrets.
-pub(crate) struct ListSecrets;
-
-impl UseCase for ListSecrets {
-    type Input = ListSecretsInput;
-    type Request = ListSecretsRequest;
-    type Output = ListSecretsOutput;
-    const ACTION: Action = Action::ListSecrets;
-
-    fn parse(input: Self::Input, _: &Namespace) -> Result<Self::Request, ApiError> {
-        shape::list_secrets(input)
-    }
+use_case! {
+    /// Lists the metadata of secrets.
+    ListSecrets(ListSecretsInput => ListSecretsRequest) -> ListSecretsOutput = |input, _| shape::list_secrets(input);
 }
 
 impl Read for ListSecrets {

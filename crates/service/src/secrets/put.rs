@@ -2,14 +2,15 @@
 
 use jiff::Timestamp;
 use state::{Applied, Command, Quota, Secret};
-use types::{ApiError, Namespace, StagingLabel, VersionId};
+use types::{ApiError, StagingLabel, VersionId};
 
 use super::default_key::{KeyOfSecret, sealing_keys};
 use super::key_use::seal;
 use crate::api::{PutSecretValueInput, PutSecretValueOutput};
-use crate::authorize::{Action, Authorized};
+use crate::authorize::Authorized;
+use crate::declare::use_case;
 use crate::door::resource_id::SecretTarget;
-use crate::door::{Plan, UseCase, View, Write};
+use crate::door::{Plan, View, Write};
 use crate::shape::{self, PutSecretValueRequest};
 use crate::vault::{SecretValue, VersionOf};
 
@@ -60,20 +61,11 @@ pub(super) fn with_remedy(refusal: ApiError, target: &SecretTarget, view: &View<
     ApiError::new(refusal.code, message)
 }
 
-/// Makes a version.
-///
-/// Whether the token was used before, and with the same value, is for `apply` to say.
-pub(crate) struct PutSecretValue;
-
-impl UseCase for PutSecretValue {
-    type Input = PutSecretValueInput;
-    type Request = PutSecretValueRequest;
-    type Output = PutSecretValueOutput;
-    const ACTION: Action = Action::PutSecretValue;
-
-    fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError> {
-        shape::put_secret_value(input, namespace)
-    }
+use_case! {
+    /// Makes a version.
+    ///
+    /// Whether the token was used before, and with the same value, is for `apply` to say.
+    PutSecretValue(PutSecretValueInput => PutSecretValueRequest) -> PutSecretValueOutput = shape::put_secret_value;
 }
 
 impl Write for PutSecretValue {

@@ -1,25 +1,18 @@
 //! GetRandomPassword.
 
-use types::{ApiError, Namespace, Plaintext};
+use types::{ApiError, Plaintext};
 use zeroize::Zeroizing;
 
 use crate::api::{GetRandomPasswordInput, GetRandomPasswordOutput};
-use crate::authorize::{Action, Authorized};
-use crate::door::{Read, UseCase, View};
+use crate::authorize::Authorized;
+use crate::declare::use_case;
+use crate::door::{Read, View};
 use crate::shape::{self, GetRandomPasswordRequest};
 
-/// Makes a password, which is kept nowhere.
-pub(crate) struct GetRandomPassword;
-
-impl UseCase for GetRandomPassword {
-    type Input = GetRandomPasswordInput;
-    type Request = GetRandomPasswordRequest;
-    type Output = GetRandomPasswordOutput;
-    const ACTION: Action = Action::GetRandomPassword;
-
-    fn parse(input: Self::Input, _: &Namespace) -> Result<Self::Request, ApiError> {
-        shape::get_random_password(input)
-    }
+use_case! {
+    /// Makes a password, which is kept nowhere.
+    GetRandomPassword(GetRandomPasswordInput => GetRandomPasswordRequest) -> GetRandomPasswordOutput
+        = |input, _| shape::get_random_password(input);
 }
 
 impl Read for GetRandomPassword {

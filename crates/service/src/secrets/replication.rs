@@ -19,9 +19,10 @@ use crate::api::{
     ReplicateSecretToRegionsInput, ReplicationOutput, ReplicationStatusDescription, StopReplicationToReplicaInput,
     StopReplicationToReplicaOutput,
 };
-use crate::authorize::{Action, Authorized, may_overwrite};
+use crate::authorize::{Authorized, may_overwrite};
+use crate::declare::use_case;
 use crate::door::resource_id::DEFAULT_ALIAS;
-use crate::door::{Plan, Read, UseCase, View, Write};
+use crate::door::{Plan, Read, View, Write};
 use crate::record::DeletionEvent;
 use crate::shape::{
     self, AskedReplicas, CrossAccountReplicaRequest, RemoveRegionsFromReplicationRequest,
@@ -35,18 +36,10 @@ const NO_KEY_TO_STAND_ALONE: &str = "The replica has values that its own KMS key
 const NO_VALUES_TO_STAND_ALONE: &str = "The replica has values that its own KMS key has not encrypted yet, and the KMS key of the primary secret can't decrypt them now. Enable it first.";
 const NO_CROSS_ACCOUNT: &str = "Replication to other accounts is not available here.";
 
-/// Replicates a secret to more regions.
-pub(crate) struct ReplicateSecretToRegions;
-
-impl UseCase for ReplicateSecretToRegions {
-    type Input = ReplicateSecretToRegionsInput;
-    type Request = ReplicateSecretToRegionsRequest;
-    type Output = ReplicationOutput;
-    const ACTION: Action = Action::ReplicateSecretToRegions;
-
-    fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError> {
-        shape::replicate_secret_to_regions(input, namespace)
-    }
+use_case! {
+    /// Replicates a secret to more regions.
+    ReplicateSecretToRegions(ReplicateSecretToRegionsInput => ReplicateSecretToRegionsRequest) -> ReplicationOutput
+        = shape::replicate_secret_to_regions;
 }
 
 impl Write for ReplicateSecretToRegions {
@@ -79,18 +72,10 @@ impl Write for ReplicateSecretToRegions {
     }
 }
 
-/// Deletes replicas of a secret, at once.
-pub(crate) struct RemoveRegionsFromReplication;
-
-impl UseCase for RemoveRegionsFromReplication {
-    type Input = RemoveRegionsFromReplicationInput;
-    type Request = RemoveRegionsFromReplicationRequest;
-    type Output = ReplicationOutput;
-    const ACTION: Action = Action::RemoveRegionsFromReplication;
-
-    fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError> {
-        shape::remove_regions_from_replication(input, namespace)
-    }
+use_case! {
+    /// Deletes replicas of a secret, at once.
+    RemoveRegionsFromReplication(RemoveRegionsFromReplicationInput => RemoveRegionsFromReplicationRequest)
+        -> ReplicationOutput = shape::remove_regions_from_replication;
 }
 
 impl Write for RemoveRegionsFromReplication {
@@ -112,18 +97,10 @@ impl Write for RemoveRegionsFromReplication {
     }
 }
 
-/// Makes a replica a secret of its own.
-pub(crate) struct StopReplicationToReplica;
-
-impl UseCase for StopReplicationToReplica {
-    type Input = StopReplicationToReplicaInput;
-    type Request = StopReplicationToReplicaRequest;
-    type Output = StopReplicationToReplicaOutput;
-    const ACTION: Action = Action::StopReplicationToReplica;
-
-    fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError> {
-        shape::stop_replication_to_replica(input, namespace)
-    }
+use_case! {
+    /// Makes a replica a secret of its own.
+    StopReplicationToReplica(StopReplicationToReplicaInput => StopReplicationToReplicaRequest)
+        -> StopReplicationToReplicaOutput = shape::stop_replication_to_replica;
 }
 
 impl Write for StopReplicationToReplica {
@@ -150,34 +127,27 @@ impl Write for StopReplicationToReplica {
     }
 }
 
-macro_rules! not_available {
-    ($($use_case:ident($input:ty) = $parse:ident;)+) => {$(
-        /// Refuses: the other account would be one of this cluster, and how AWS links the two is not known.
-        pub(crate) struct $use_case;
-
-        impl UseCase for $use_case {
-            type Input = $input;
-            type Request = CrossAccountReplicaRequest;
-            type Output = Infallible;
-            const ACTION: Action = Action::$use_case;
-
-            fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError> {
-                shape::$parse(input, namespace)
-            }
-        }
-
-        impl Read for $use_case {
-            async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
-                view.live_primary(&request.secret)?;
-                Err(no_cross_account())
-            }
-        }
-    )+};
+use_case! {
+    /// Refuses: the other account would be one of this cluster, and how AWS links the two is not known.
+    AssociateCrossAccountReplica(AssociateCrossAccountReplicaInput => CrossAccountReplicaRequest) -> Infallible
+        = shape::associate_cross_account_replica;
+    /// Refuses for the same reason.
+    DisassociateCrossAccountReplica(DisassociateCrossAccountReplicaInput => CrossAccountReplicaRequest) -> Infallible
+        = shape::disassociate_cross_account_replica;
 }
 
-not_available! {
-    AssociateCrossAccountReplica(AssociateCrossAccountReplicaInput) = associate_cross_account_replica;
-    DisassociateCrossAccountReplica(DisassociateCrossAccountReplicaInput) = disassociate_cross_account_replica;
+impl Read for AssociateCrossAccountReplica {
+    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+        view.live_primary(&request.secret)?;
+        Err(no_cross_account())
+    }
+}
+
+impl Read for DisassociateCrossAccountReplica {
+    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+        view.live_primary(&request.secret)?;
+        Err(no_cross_account())
+    }
 }
 
 pub(super) fn no_cross_account() -> ApiError {

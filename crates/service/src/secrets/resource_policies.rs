@@ -3,7 +3,7 @@
 //! A policy is kept and given back as its text. It is parsed here, to refuse a policy that could not be enforced.
 
 use state::{Applied, Command};
-use types::{ApiError, ErrorCode, Namespace};
+use types::{ApiError, ErrorCode};
 
 use crate::api::{
     DEFAULT_POLICY_NAME, DeleteResourcePolicyInput, GetResourcePolicyInput, GetResourcePolicyOutput,
@@ -11,7 +11,8 @@ use crate::api::{
     ValidateResourcePolicyInput, ValidateResourcePolicyOutput,
 };
 use crate::authorize::{Action, Authorized, authorize, locks_out};
-use crate::door::{Plan, Read, UseCase, View, Write};
+use crate::declare::use_case;
+use crate::door::{Plan, Read, View, Write};
 use crate::principals::missing_principal;
 use crate::shape::{
     self, DeleteResourcePolicyRequest, GetResourcePolicyRequest, ListResourcePoliciesRequest, PutResourcePolicyRequest,
@@ -26,18 +27,10 @@ const LOCKS_OUT: &str = "The resource policy would lock you out: you could not c
 const PUBLIC_ACCESS: PolicyFinding = PolicyFinding { check_name: "BlockPublicPolicyCheck", error_message: PUBLIC };
 const LOCK_OUT: PolicyFinding = PolicyFinding { check_name: "LOCK_OUT", error_message: LOCKS_OUT };
 
-/// Gives a secret a policy, in the place of the one that it has.
-pub(crate) struct PutResourcePolicy;
-
-impl UseCase for PutResourcePolicy {
-    type Input = PutResourcePolicyInput;
-    type Request = PutResourcePolicyRequest;
-    type Output = ResourcePolicyOutput;
-    const ACTION: Action = Action::PutResourcePolicy;
-
-    fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError> {
-        shape::put_resource_policy(input, namespace)
-    }
+use_case! {
+    /// Gives a secret a policy, in the place of the one that it has.
+    PutResourcePolicy(PutResourcePolicyInput => PutResourcePolicyRequest) -> ResourcePolicyOutput
+        = shape::put_resource_policy;
 }
 
 impl Write for PutResourcePolicy {
@@ -67,20 +60,12 @@ impl Write for PutResourcePolicy {
     }
 }
 
-/// Shows the policy of a secret.
-///
-/// The read is never relaxed: it shows the current permissions.
-pub(crate) struct GetResourcePolicy;
-
-impl UseCase for GetResourcePolicy {
-    type Input = GetResourcePolicyInput;
-    type Request = GetResourcePolicyRequest;
-    type Output = GetResourcePolicyOutput;
-    const ACTION: Action = Action::GetResourcePolicy;
-
-    fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError> {
-        shape::get_resource_policy(input, namespace)
-    }
+use_case! {
+    /// Shows the policy of a secret.
+    ///
+    /// The read is never relaxed: it shows the current permissions.
+    GetResourcePolicy(GetResourcePolicyInput => GetResourcePolicyRequest) -> GetResourcePolicyOutput
+        = shape::get_resource_policy;
 }
 
 impl Read for GetResourcePolicy {
@@ -97,18 +82,10 @@ impl Read for GetResourcePolicy {
     }
 }
 
-/// Takes the policy of a secret away. A secret without one stays as it is.
-pub(crate) struct DeleteResourcePolicy;
-
-impl UseCase for DeleteResourcePolicy {
-    type Input = DeleteResourcePolicyInput;
-    type Request = DeleteResourcePolicyRequest;
-    type Output = ResourcePolicyOutput;
-    const ACTION: Action = Action::DeleteResourcePolicy;
-
-    fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError> {
-        shape::delete_resource_policy(input, namespace)
-    }
+use_case! {
+    /// Takes the policy of a secret away. A secret without one stays as it is.
+    DeleteResourcePolicy(DeleteResourcePolicyInput => DeleteResourcePolicyRequest) -> ResourcePolicyOutput
+        = shape::delete_resource_policy;
 }
 
 impl Write for DeleteResourcePolicy {
@@ -123,18 +100,10 @@ impl Write for DeleteResourcePolicy {
     }
 }
 
-/// Says of a policy what PutResourcePolicy would refuse, and changes nothing.
-pub(crate) struct ValidateResourcePolicy;
-
-impl UseCase for ValidateResourcePolicy {
-    type Input = ValidateResourcePolicyInput;
-    type Request = ValidateResourcePolicyRequest;
-    type Output = ValidateResourcePolicyOutput;
-    const ACTION: Action = Action::ValidateResourcePolicy;
-
-    fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError> {
-        shape::validate_resource_policy(input, namespace)
-    }
+use_case! {
+    /// Says of a policy what PutResourcePolicy would refuse, and changes nothing.
+    ValidateResourcePolicy(ValidateResourcePolicyInput => ValidateResourcePolicyRequest) -> ValidateResourcePolicyOutput
+        = shape::validate_resource_policy;
 }
 
 impl Read for ValidateResourcePolicy {
@@ -150,18 +119,10 @@ impl Read for ValidateResourcePolicy {
     }
 }
 
-/// Lists the names of a secret's policies.
-pub(crate) struct ListResourcePolicies;
-
-impl UseCase for ListResourcePolicies {
-    type Input = ListResourcePoliciesInput;
-    type Request = ListResourcePoliciesRequest;
-    type Output = ListResourcePoliciesOutput;
-    const ACTION: Action = Action::ListResourcePolicies;
-
-    fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError> {
-        shape::list_resource_policies(input, namespace)
-    }
+use_case! {
+    /// Lists the names of a secret's policies.
+    ListResourcePolicies(ListResourcePoliciesInput => ListResourcePoliciesRequest) -> ListResourcePoliciesOutput
+        = shape::list_resource_policies;
 }
 
 impl Read for ListResourcePolicies {

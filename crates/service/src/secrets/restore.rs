@@ -4,15 +4,13 @@ use state::{Applied, Command};
 use types::{ApiError, Namespace};
 
 use crate::api::{RestoreSecretInput, SecretOutput};
+use crate::authorize::Authorized;
 use crate::authorize::secrets::on_their_secret;
-use crate::authorize::{Action, Authorized};
+use crate::declare::use_case;
 use crate::door::resource_id::{SecretTarget, take_secret_id, target};
-use crate::door::{Plan, UseCase, View, Write};
+use crate::door::{Plan, View, Write};
 use crate::record::DeletionEvent;
 use crate::shape::constraints::Constraints;
-
-/// Ends a deletion window. A secret without one stays as it is.
-pub(crate) struct RestoreSecret;
 
 /// RestoreSecret, parsed.
 #[derive(Debug)]
@@ -24,18 +22,16 @@ on_their_secret! {
     RestoreSecretRequest;
 }
 
-impl UseCase for RestoreSecret {
-    type Input = RestoreSecretInput;
-    type Request = RestoreSecretRequest;
-    type Output = SecretOutput;
-    const ACTION: Action = Action::RestoreSecret;
+use_case! {
+    /// Ends a deletion window. A secret without one stays as it is.
+    RestoreSecret(RestoreSecretInput => RestoreSecretRequest) -> SecretOutput = parse_restore_secret;
+}
 
-    fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError> {
-        let mut constraints = Constraints::default();
-        let secret_id = take_secret_id(&mut constraints, input.secret_id);
-        constraints.finish()?;
-        Ok(RestoreSecretRequest { secret: target(secret_id, namespace)? })
-    }
+fn parse_restore_secret(input: RestoreSecretInput, namespace: &Namespace) -> Result<RestoreSecretRequest, ApiError> {
+    let mut constraints = Constraints::default();
+    let secret_id = take_secret_id(&mut constraints, input.secret_id);
+    constraints.finish()?;
+    Ok(RestoreSecretRequest { secret: target(secret_id, namespace)? })
 }
 
 impl Write for RestoreSecret {

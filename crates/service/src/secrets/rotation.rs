@@ -4,7 +4,7 @@
 //! finds both in the state.
 
 use state::{Applied, Command, Secret};
-use types::{ApiError, ErrorCode, Namespace, VersionId};
+use types::{ApiError, ErrorCode, VersionId};
 
 use super::default_key::key_of;
 use super::key_use::{may_encrypt, may_have_value_used};
@@ -13,7 +13,8 @@ use crate::api::{
     CancelRotateSecretInput, RotateSecretInput, RotationDescription, RotationOutput, RotationRulesDescription,
 };
 use crate::authorize::{Action, Authorized, Target};
-use crate::door::{Plan, UseCase, View, Write};
+use crate::declare::use_case;
+use crate::door::{Plan, View, Write};
 use crate::rotations::runtime::RotationState;
 use crate::shape;
 use crate::shape::rotation::{CancelRotateSecretRequest, RotateSecretRequest};
@@ -21,20 +22,11 @@ use crate::shape::rotation::{CancelRotateSecretRequest, RotateSecretRequest};
 const NOT_INVOKED: &str = "Secrets Manager cannot invoke the specified Lambda function. Ensure that the function policy \
                            grants access to the principal secretsmanager.amazonaws.com.";
 
-/// Configures how a secret is rotated, and begins a rotation.
-///
-/// Whether another one is under way, and whether there is a function at all, is for `apply` to say.
-pub(crate) struct RotateSecret;
-
-impl UseCase for RotateSecret {
-    type Input = RotateSecretInput;
-    type Request = RotateSecretRequest;
-    type Output = RotationOutput;
-    const ACTION: Action = Action::RotateSecret;
-
-    fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError> {
-        shape::rotation::rotate_secret(input, namespace)
-    }
+use_case! {
+    /// Configures how a secret is rotated, and begins a rotation.
+    ///
+    /// Whether another one is under way, and whether there is a function at all, is for `apply` to say.
+    RotateSecret(RotateSecretInput => RotateSecretRequest) -> RotationOutput = shape::rotation::rotate_secret;
 }
 
 impl Write for RotateSecret {
@@ -89,18 +81,10 @@ pub(super) fn may_have_rotated<T: Target>(
     key_of(secret, view.state()).map_or(Ok(()), |key| may_encrypt(key, &secret.arn, token, view))
 }
 
-/// Ends the rotations of a secret. What one that is under way has left stays.
-pub(crate) struct CancelRotateSecret;
-
-impl UseCase for CancelRotateSecret {
-    type Input = CancelRotateSecretInput;
-    type Request = CancelRotateSecretRequest;
-    type Output = RotationOutput;
-    const ACTION: Action = Action::CancelRotateSecret;
-
-    fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError> {
-        shape::rotation::cancel_rotate_secret(input, namespace)
-    }
+use_case! {
+    /// Ends the rotations of a secret. What one that is under way has left stays.
+    CancelRotateSecret(CancelRotateSecretInput => CancelRotateSecretRequest) -> RotationOutput
+        = shape::rotation::cancel_rotate_secret;
 }
 
 impl Write for CancelRotateSecret {

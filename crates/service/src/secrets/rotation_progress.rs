@@ -10,8 +10,9 @@ use crate::api::{
     DescribeRotationInput, ResumedRotationOutput, RetryRotationInput, RollBackRotationInput, RotationFailureReport,
     RotationOutput, RotationProgress, RotationReport, RotationStepReport,
 };
-use crate::authorize::{Action, Authorized};
-use crate::door::{Plan, Read, UseCase, View, Write};
+use crate::authorize::Authorized;
+use crate::declare::use_case;
+use crate::door::{Plan, Read, View, Write};
 use crate::rotation_functions::Function;
 use crate::rotations::runtime::RotationState;
 use crate::shape::rotation::CancelRotateSecretRequest;
@@ -22,18 +23,17 @@ const ONLY_BUILT_IN: &str = "The rotation has changed the service behind the sec
 const NO_ROTATOR: &str = "The rotator of the secret is gone, and nobody else can change back what the rotation has changed. \
                           Create it again, or cancel the rotation and have the secret rotated by another one.";
 
-/// Shows how far the last rotation of a secret has come.
-pub(crate) struct DescribeRotation;
+use_case! {
+    /// Shows how far the last rotation of a secret has come.
+    DescribeRotation(DescribeRotationInput => CancelRotateSecretRequest) -> RotationReport = parse_describe_rotation,
+        action = DescribeSecret;
+}
 
-impl UseCase for DescribeRotation {
-    type Input = DescribeRotationInput;
-    type Request = CancelRotateSecretRequest;
-    type Output = RotationReport;
-    const ACTION: Action = Action::DescribeSecret;
-
-    fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError> {
-        Ok(CancelRotateSecretRequest { secret: crate::door::resource_id::secret_target(input.secret_id, namespace)? })
-    }
+fn parse_describe_rotation(
+    input: DescribeRotationInput,
+    namespace: &Namespace,
+) -> Result<CancelRotateSecretRequest, ApiError> {
+    Ok(CancelRotateSecretRequest { secret: crate::door::resource_id::secret_target(input.secret_id, namespace)? })
 }
 
 impl Read for DescribeRotation {
@@ -49,18 +49,17 @@ impl Read for DescribeRotation {
     }
 }
 
-/// Has a rotation go on at once: the step that waits for its next try, or all of them if it has failed.
-pub(crate) struct RetryRotation;
+use_case! {
+    /// Has a rotation go on at once: the step that waits for its next try, or all of them if it has failed.
+    RetryRotation(RetryRotationInput => CancelRotateSecretRequest) -> ResumedRotationOutput = parse_retry_rotation,
+        action = RotateSecret;
+}
 
-impl UseCase for RetryRotation {
-    type Input = RetryRotationInput;
-    type Request = CancelRotateSecretRequest;
-    type Output = ResumedRotationOutput;
-    const ACTION: Action = Action::RotateSecret;
-
-    fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError> {
-        Ok(CancelRotateSecretRequest { secret: crate::door::resource_id::secret_target(input.secret_id, namespace)? })
-    }
+fn parse_retry_rotation(
+    input: RetryRotationInput,
+    namespace: &Namespace,
+) -> Result<CancelRotateSecretRequest, ApiError> {
+    Ok(CancelRotateSecretRequest { secret: crate::door::resource_id::secret_target(input.secret_id, namespace)? })
 }
 
 impl Write for RetryRotation {
@@ -80,18 +79,17 @@ impl Write for RetryRotation {
     }
 }
 
-/// Gives up what a rotation has made, after the service behind the secret has AWSCURRENT's value again.
-pub(crate) struct RollBackRotation;
+use_case! {
+    /// Gives up what a rotation has made, after the service behind the secret has AWSCURRENT's value again.
+    RollBackRotation(RollBackRotationInput => CancelRotateSecretRequest) -> ResumedRotationOutput
+        = parse_roll_back_rotation, action = RotateSecret;
+}
 
-impl UseCase for RollBackRotation {
-    type Input = RollBackRotationInput;
-    type Request = CancelRotateSecretRequest;
-    type Output = ResumedRotationOutput;
-    const ACTION: Action = Action::RotateSecret;
-
-    fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError> {
-        Ok(CancelRotateSecretRequest { secret: crate::door::resource_id::secret_target(input.secret_id, namespace)? })
-    }
+fn parse_roll_back_rotation(
+    input: RollBackRotationInput,
+    namespace: &Namespace,
+) -> Result<CancelRotateSecretRequest, ApiError> {
+    Ok(CancelRotateSecretRequest { secret: crate::door::resource_id::secret_target(input.secret_id, namespace)? })
 }
 
 impl Write for RollBackRotation {

@@ -1,25 +1,17 @@
 //! TagResource and UntagResource.
 
 use state::{Applied, Command};
-use types::{ApiError, Namespace};
+use types::ApiError;
 
 use crate::api::{TagResourceInput, UntagResourceInput};
-use crate::authorize::{Action, Authorized, must_keep_access};
+use crate::authorize::{Authorized, must_keep_access};
+use crate::declare::use_case;
 use crate::door::{Plan, UseCase, View, Write};
 use crate::shape::{self, TagResourceRequest, UntagResourceRequest};
 
-/// Sets tags of a secret.
-pub(crate) struct TagResource;
-
-impl UseCase for TagResource {
-    type Input = TagResourceInput;
-    type Request = TagResourceRequest;
-    type Output = ();
-    const ACTION: Action = Action::TagResource;
-
-    fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError> {
-        shape::tag_resource(input, namespace)
-    }
+use_case! {
+    /// Sets tags of a secret.
+    TagResource(TagResourceInput => TagResourceRequest) -> () = shape::tag_resource;
 }
 
 impl Write for TagResource {
@@ -37,18 +29,9 @@ impl Write for TagResource {
     }
 }
 
-/// Removes tags of a secret.
-pub(crate) struct UntagResource;
-
-impl UseCase for UntagResource {
-    type Input = UntagResourceInput;
-    type Request = UntagResourceRequest;
-    type Output = ();
-    const ACTION: Action = Action::UntagResource;
-
-    fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError> {
-        shape::untag_resource(input, namespace)
-    }
+use_case! {
+    /// Removes tags of a secret.
+    UntagResource(UntagResourceInput => UntagResourceRequest) -> () = shape::untag_resource;
 }
 
 impl Write for UntagResource {

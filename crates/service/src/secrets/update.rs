@@ -3,32 +3,24 @@
 use std::sync::Arc;
 
 use state::{Applied, Command, EncryptionKey, Secret, Version, VersionWrap, VersionWraps};
-use types::{ApiError, Namespace};
+use types::ApiError;
 
 use super::default_key::{KeyOfSecret, given_alias, key_of, kms_key_id, sealing_keys};
 use super::key_use::{may_decrypt, may_put_under, newest, seal, under};
 use super::put::with_remedy;
 use super::replication::under_other_key;
 use crate::api::{UpdateSecretInput, UpdateSecretOutput};
-use crate::authorize::{Action, Authorized};
-use crate::door::{Plan, UseCase, View, Write, not_on_a_replica};
+use crate::authorize::Authorized;
+use crate::declare::use_case;
+use crate::door::{Plan, View, Write, not_on_a_replica};
 use crate::shape::{self, UpdateSecretRequest};
 use crate::vault::{VersionOf, cannot_decrypt};
 
-/// Changes metadata, makes a version, or both in one command.
-///
-/// Whether the token was used before, and with the same value, is for `apply` to say.
-pub(crate) struct UpdateSecret;
-
-impl UseCase for UpdateSecret {
-    type Input = UpdateSecretInput;
-    type Request = UpdateSecretRequest;
-    type Output = UpdateSecretOutput;
-    const ACTION: Action = Action::UpdateSecret;
-
-    fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError> {
-        shape::update_secret(input, namespace)
-    }
+use_case! {
+    /// Changes metadata, makes a version, or both in one command.
+    ///
+    /// Whether the token was used before, and with the same value, is for `apply` to say.
+    UpdateSecret(UpdateSecretInput => UpdateSecretRequest) -> UpdateSecretOutput = shape::update_secret;
 }
 
 impl Write for UpdateSecret {

@@ -1,27 +1,20 @@
 //! UpdateSecretVersionStage.
 
 use state::{Applied, Command};
-use types::{ApiError, Namespace};
+use types::ApiError;
 
 use crate::api::{SecretOutput, UpdateSecretVersionStageInput};
-use crate::authorize::{Action, Authorized};
-use crate::door::{Plan, UseCase, View, Write};
+use crate::authorize::Authorized;
+use crate::declare::use_case;
+use crate::door::{Plan, View, Write};
 use crate::shape::{self, UpdateSecretVersionStageRequest};
 
-/// Moves a staging label.
-///
-/// Where the label is, and so whether it may move, is for `apply` to say.
-pub(crate) struct UpdateSecretVersionStage;
-
-impl UseCase for UpdateSecretVersionStage {
-    type Input = UpdateSecretVersionStageInput;
-    type Request = UpdateSecretVersionStageRequest;
-    type Output = SecretOutput;
-    const ACTION: Action = Action::UpdateSecretVersionStage;
-
-    fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError> {
-        shape::update_secret_version_stage(input, namespace)
-    }
+use_case! {
+    /// Moves a staging label.
+    ///
+    /// Where the label is, and so whether it may move, is for `apply` to say.
+    UpdateSecretVersionStage(UpdateSecretVersionStageInput => UpdateSecretVersionStageRequest) -> SecretOutput
+        = shape::update_secret_version_stage;
 }
 
 impl Write for UpdateSecretVersionStage {

@@ -1,27 +1,20 @@
 //! ListSecretVersionIds.
 
 use state::{Secret, VersionEntry};
-use types::{ApiError, Namespace};
+use types::ApiError;
 
 use super::default_key::listed_id;
 use super::next_token::VersionListing;
 use crate::api::{ListSecretVersionIdsInput, ListSecretVersionIdsOutput, VersionDescription};
-use crate::authorize::{Action, Authorized};
-use crate::door::{Read, UseCase, View};
+use crate::authorize::Authorized;
+use crate::declare::use_case;
+use crate::door::{Read, View};
 use crate::shape::{self, ListSecretVersionIdsRequest};
 
-/// Lists the versions of a secret that have a value, also while it is scheduled for deletion.
-pub(crate) struct ListSecretVersionIds;
-
-impl UseCase for ListSecretVersionIds {
-    type Input = ListSecretVersionIdsInput;
-    type Request = ListSecretVersionIdsRequest;
-    type Output = ListSecretVersionIdsOutput;
-    const ACTION: Action = Action::ListSecretVersionIds;
-
-    fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError> {
-        shape::list_secret_version_ids(input, namespace)
-    }
+use_case! {
+    /// Lists the versions of a secret that have a value, also while it is scheduled for deletion.
+    ListSecretVersionIds(ListSecretVersionIdsInput => ListSecretVersionIdsRequest) -> ListSecretVersionIdsOutput
+        = shape::list_secret_version_ids;
 }
 
 impl Read for ListSecretVersionIds {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use state::{Applied, IdentityRefusal, Owner, PolicyRef, Role};
-use types::{ApiError, ErrorCode, IdentityKind, Namespace, Principal, SessionName, Tag, limits};
+use types::{ApiError, ErrorCode, IdentityKind, Principal, SessionName, Tag, limits};
 
 use super::access_key_id::account_of;
 use super::credentials::{Beginning, Begun, SessionAsked, begin};
@@ -13,7 +13,8 @@ use crate::api::sessions::{
     GetCallerIdentityInput, GetCallerIdentityOutput, GetSessionTokenInput, GetSessionTokenOutput,
 };
 use crate::authorize::{Action, Authorized, also_allowed, not_authorized};
-use crate::door::{Plan, Read, UseCase, View, Write};
+use crate::declare::use_case;
+use crate::door::{Plan, Read, View, Write};
 use crate::shape::identity::sts::{
     AccessKeyInfoRequest, AssumeRoleRequest, CallerIdentityRequest, SessionLimits, SessionTokenRequest, assume_role,
     get_access_key_info, get_caller_identity, get_session_token, no_such_access_key,
@@ -28,25 +29,7 @@ const TOO_LONG_FOR_ROOT: &str = "The requested DurationSeconds exceeds the 1 hou
 const OTHER_SOURCE: &str = "The source identity of a session cannot be changed by the sessions that it begins.";
 const TAG_IS_FIXED: &str = "One of the specified transitive tag keys can't be set because it conflicts with a transitive tag key from the calling session.";
 
-macro_rules! use_cases {
-    ($($(#[$doc:meta])* $use_case:ident($input:ty => $request:ty) -> $output:ty = $parse:path;)+) => {$(
-        $(#[$doc])*
-        pub(crate) struct $use_case;
-
-        impl UseCase for $use_case {
-            type Input = $input;
-            type Request = $request;
-            type Output = $output;
-            const ACTION: Action = Action::$use_case;
-
-            fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError> {
-                $parse(input, namespace)
-            }
-        }
-    )+};
-}
-
-use_cases! {
+use_case! {
     /// Names the caller, whatever policies say.
     GetCallerIdentity(GetCallerIdentityInput => CallerIdentityRequest) -> GetCallerIdentityOutput = get_caller_identity;
     /// Tells whose an access key is.

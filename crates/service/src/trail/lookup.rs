@@ -11,8 +11,8 @@ use types::{ApiError, ErrorCode, Namespace, Timestamp};
 use super::events::{Events, fitting};
 use crate::api::audit::{LookupAttributeInput, LookupEventsInput, SearchEventsInput};
 use crate::authorize::{Action, Authorized, also_allowed};
-use crate::declare::no_resource;
-use crate::door::{Read, UseCase, View};
+use crate::declare::{no_resource, use_case};
+use crate::door::{Read, View};
 
 /// Events of a page of LookupEvents, and its default.
 const PAGE: std::ops::RangeInclusive<i64> = 1..=50;
@@ -24,12 +24,6 @@ const LOOKUP_TIME: Duration = Duration::from_hours(90 * 24);
 const BINDING: u8 = 48;
 /// Error code that stands for every error.
 const ANY_ERROR: &str = "*";
-
-/// Finds events of the caller's account and region.
-pub(crate) struct LookupEvents;
-
-/// Finds events by several attributes, of all regions and, for operators, of all accounts.
-pub(crate) struct SearchEvents;
 
 /// A search, parsed.
 #[derive(Debug, Default)]
@@ -47,53 +41,49 @@ pub(crate) struct EventsRequest {
 
 no_resource!(EventsRequest);
 
-impl UseCase for LookupEvents {
-    type Input = LookupEventsInput;
-    type Request = EventsRequest;
-    type Output = Events;
-    const ACTION: Action = Action::LookupEvents;
-
-    fn parse(input: Self::Input, _: &Namespace) -> Result<Self::Request, ApiError> {
-        let attributes = input.lookup_attributes.unwrap_or_default();
-        if attributes.len() > 1 {
-            let text = "You can specify one lookup attribute only.";
-            return Err(ApiError::new(ErrorCode::InvalidLookupAttributes, text));
-        }
-        let is_empty = match input.event_category.as_deref() {
-            None => false,
-            Some("insight") => true,
-            Some(_) => {
-                let text = "The only event category that can be asked for is insight.";
-                return Err(ApiError::new(ErrorCode::InvalidEventCategory, text));
-            }
-        };
-        Ok(EventsRequest {
-            limit: limit(input.max_results, &PAGE)?,
-            next_token: input.next_token,
-            is_empty,
-            ..request(attributes, input.start_time, input.end_time)?
-        })
-    }
+use_case! {
+    /// Finds events of the caller's account and region.
+    LookupEvents(LookupEventsInput => EventsRequest) -> Events = parse_lookup_events;
 }
 
-impl UseCase for SearchEvents {
-    type Input = SearchEventsInput;
-    type Request = EventsRequest;
-    type Output = Events;
-    const ACTION: Action = Action::LookupEvents;
-
-    fn parse(input: Self::Input, _: &Namespace) -> Result<Self::Request, ApiError> {
-        let mut request = request(input.lookup_attributes.unwrap_or_default(), input.start_time, input.end_time)?;
-        let error = input.error_code.map(|code| Attribute::ErrorCode(Some(code).filter(|code| code != ANY_ERROR)));
-        request.attributes.extend(error);
-        Ok(EventsRequest {
-            limit: limit(input.max_results, &LARGE_PAGE)?,
-            next_token: input.next_token,
-            in_all_regions: true,
-            of_all_accounts: input.all_accounts.unwrap_or_default(),
-            ..request
-        })
+fn parse_lookup_events(input: LookupEventsInput, _: &Namespace) -> Result<EventsRequest, ApiError> {
+    let attributes = input.lookup_attributes.unwrap_or_default();
+    if attributes.len() > 1 {
+        let text = "You can specify one lookup attribute only.";
+        return Err(ApiError::new(ErrorCode::InvalidLookupAttributes, text));
     }
+    let is_empty = match input.event_category.as_deref() {
+        None => false,
+        Some("insight") => true,
+        Some(_) => {
+            let text = "The only event category that can be asked for is insight.";
+            return Err(ApiError::new(ErrorCode::InvalidEventCategory, text));
+        }
+    };
+    Ok(EventsRequest {
+        limit: limit(input.max_results, &PAGE)?,
+        next_token: input.next_token,
+        is_empty,
+        ..request(attributes, input.start_time, input.end_time)?
+    })
+}
+
+use_case! {
+    /// Finds events by several attributes, of all regions and, for operators, of all accounts.
+    SearchEvents(SearchEventsInput => EventsRequest) -> Events = parse_search_events, action = LookupEvents;
+}
+
+fn parse_search_events(input: SearchEventsInput, _: &Namespace) -> Result<EventsRequest, ApiError> {
+    let mut request = request(input.lookup_attributes.unwrap_or_default(), input.start_time, input.end_time)?;
+    let error = input.error_code.map(|code| Attribute::ErrorCode(Some(code).filter(|code| code != ANY_ERROR)));
+    request.attributes.extend(error);
+    Ok(EventsRequest {
+        limit: limit(input.max_results, &LARGE_PAGE)?,
+        next_token: input.next_token,
+        in_all_regions: true,
+        of_all_accounts: input.all_accounts.unwrap_or_default(),
+        ..request
+    })
 }
 
 impl Read for LookupEvents {

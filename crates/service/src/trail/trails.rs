@@ -1,14 +1,14 @@
 //! The one trail that there is, for tools that check an account of AWS: it covers everything and is always on.
 
 use api::answers;
-use types::{ApiError, ErrorCode, Namespace, Timestamp};
+use types::{ApiError, ErrorCode, Timestamp};
 
 use crate::api::audit::{
     DescribeTrailsInput, GetEventSelectorsInput, GetTrailInput, GetTrailStatusInput, ListTrailsInput,
 };
-use crate::authorize::{Action, Authorized, Object, Target};
-use crate::declare::no_resource;
-use crate::door::{Read, UseCase, View};
+use crate::authorize::{Authorized, Object, Target};
+use crate::declare::{no_resource, use_case};
+use crate::door::{Read, View};
 use crate::monitoring::LOG_GROUP;
 use crate::shape::constraints::Constraints;
 
@@ -162,55 +162,51 @@ answers! {
     }
 }
 
-macro_rules! use_cases {
-    ($($(#[$doc:meta])* $use_case:ident($input:ty => $request:ty) -> $output:ty = $parse:expr, $act:expr;)+) => {$(
-        $(#[$doc])*
-        pub(crate) struct $use_case;
-
-        impl UseCase for $use_case {
-            type Input = $input;
-            type Request = $request;
-            type Output = $output;
-            const ACTION: Action = Action::$use_case;
-
-            fn parse(input: Self::Input, _: &Namespace) -> Result<Self::Request, ApiError> {
-                let parse: fn($input) -> Result<$request, ApiError> = $parse;
-                parse(input)
-            }
-        }
-
-        impl Read for $use_case {
-            async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
-                let act: fn(&$request, &View<'_>) -> Result<$output, ApiError> = $act;
-                act(&request, view)
-            }
-        }
-    )+};
+use_case! {
+    /// Lists the trail.
+    ListTrails(ListTrailsInput => TrailsRequest) -> ListedTrails = |_, _| Ok(TrailsRequest { names: Vec::new() });
+    /// Describes the trail, unless others are asked for.
+    DescribeTrails(DescribeTrailsInput => TrailsRequest) -> DescribedTrails
+        = |input, _| Ok(TrailsRequest { names: input.trail_name_list.unwrap_or_default() });
+    /// Describes the trail.
+    GetTrail(GetTrailInput => TrailRequest) -> FoundTrail = |input, _| TrailRequest::parse("name", input.name);
+    /// Tells that the trail is on.
+    GetTrailStatus(GetTrailStatusInput => TrailRequest) -> TrailStatus
+        = |input, _| TrailRequest::parse("name", input.name);
+    /// Tells that the trail has all events.
+    GetEventSelectors(GetEventSelectorsInput => TrailRequest) -> EventSelectors
+        = |input, _| TrailRequest::parse("trailName", input.trail_name);
 }
 
-use_cases! {
-    /// Lists the trail.
-    ListTrails(ListTrailsInput => TrailsRequest) -> ListedTrails =
-        |_| Ok(TrailsRequest { names: Vec::new() }),
-        |_, view| Ok(ListedTrails { trails: vec![ListedTrail(Trail::of(view))] });
-    /// Describes the trail, unless others are asked for.
-    DescribeTrails(DescribeTrailsInput => TrailsRequest) -> DescribedTrails =
-        |input| Ok(TrailsRequest { names: input.trail_name_list.unwrap_or_default() }),
-        |request, view| {
-            let trail = Trail::of(view);
-            let is_meant = request.names.is_empty() || request.names.iter().any(|name| [NAME, &trail.arn].contains(&&**name));
-            Ok(DescribedTrails { trails: if is_meant { vec![trail] } else { Vec::new() } })
-        };
-    /// Describes the trail.
-    GetTrail(GetTrailInput => TrailRequest) -> FoundTrail =
-        |input| TrailRequest::parse("name", input.name),
-        |request, view| request.found(view).map(|_| FoundTrail { trail: Trail::of(view) });
-    /// Tells that the trail is on.
-    GetTrailStatus(GetTrailStatusInput => TrailRequest) -> TrailStatus =
-        |input| TrailRequest::parse("name", input.name),
-        |request, view| request.found(view).map(|_| TrailStatus { latest_delivery: view.now });
-    /// Tells that the trail has all events.
-    GetEventSelectors(GetEventSelectorsInput => TrailRequest) -> EventSelectors =
-        |input| TrailRequest::parse("trailName", input.trail_name),
-        |request, view| request.found(view).map(|arn| EventSelectors { arn, selectors: vec![EverySelector] });
+impl Read for ListTrails {
+    async fn act(_: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+        Ok(ListedTrails { trails: vec![ListedTrail(Trail::of(view))] })
+    }
+}
+
+impl Read for DescribeTrails {
+    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+        let trail = Trail::of(view);
+        let is_meant =
+            request.names.is_empty() || request.names.iter().any(|name| [NAME, &trail.arn].contains(&&**name));
+        Ok(DescribedTrails { trails: if is_meant { vec![trail] } else { Vec::new() } })
+    }
+}
+
+impl Read for GetTrail {
+    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+        request.found(view).map(|_| FoundTrail { trail: Trail::of(view) })
+    }
+}
+
+impl Read for GetTrailStatus {
+    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+        request.found(view).map(|_| TrailStatus { latest_delivery: view.now })
+    }
+}
+
+impl Read for GetEventSelectors {
+    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+        request.found(view).map(|arn| EventSelectors { arn, selectors: vec![EverySelector] })
+    }
 }

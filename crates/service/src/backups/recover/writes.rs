@@ -17,6 +17,7 @@ use crate::api::{
 use crate::authorize::saved::{PlannedSecret, no_policy};
 use crate::authorize::{Action, Authorized, Conditions, KeyObject, Object, Target, also_allowed};
 use crate::caller::{Answer, Caller};
+use crate::declare::use_case;
 use crate::door::resource_id::KeyTarget;
 use crate::door::{Door, Plan, UseCase, View, Write};
 use crate::record::{OpenRecord, Shown};
@@ -157,18 +158,10 @@ impl Recovery {
     }
 }
 
-/// PutResourcePolicy for a policy that was in force before. It may name deleted principals and may exclude the caller.
-struct RestorePolicy;
-
-impl UseCase for RestorePolicy {
-    type Input = PutResourcePolicyInput;
-    type Request = PutResourcePolicyRequest;
-    type Output = ResourcePolicyOutput;
-    const ACTION: Action = Action::PutResourcePolicy;
-
-    fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError> {
-        shape::put_resource_policy(input, namespace)
-    }
+use_case! {
+    /// PutResourcePolicy for a policy that was in force before. It may name deleted principals and may exclude the caller.
+    RestorePolicy(PutResourcePolicyInput => PutResourcePolicyRequest) -> ResourcePolicyOutput
+        = shape::put_resource_policy, action = PutResourcePolicy;
 }
 
 impl Write for RestorePolicy {
@@ -183,12 +176,8 @@ impl Write for RestorePolicy {
     }
 }
 
-/// PutSecretValue that checks the protection on the state that it is planned on. `apply` rejects the command if the
-/// policy or the key has changed since.
-struct RestoreValue;
-
 /// An input or a request, with the protection that its secret must have.
-struct Protected<T> {
+pub(crate) struct Protected<T> {
     put: T,
     protection: Option<Protection>,
 }
@@ -217,15 +206,18 @@ impl Target for Protected<PutSecretValueRequest> {
     }
 }
 
-impl UseCase for RestoreValue {
-    type Input = Protected<PutSecretValueInput>;
-    type Request = Protected<PutSecretValueRequest>;
-    type Output = PutSecretValueOutput;
-    const ACTION: Action = Action::PutSecretValue;
+use_case! {
+    /// PutSecretValue that checks the protection on the state that it is planned on. `apply` rejects the command if the
+    /// policy or the key has changed since.
+    RestoreValue(Protected<PutSecretValueInput> => Protected<PutSecretValueRequest>) -> PutSecretValueOutput
+        = parse_restore_value, action = PutSecretValue;
+}
 
-    fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError> {
-        Ok(Protected { put: PutSecretValue::parse(input.put, namespace)?, protection: input.protection })
-    }
+fn parse_restore_value(
+    input: Protected<PutSecretValueInput>,
+    namespace: &Namespace,
+) -> Result<Protected<PutSecretValueRequest>, ApiError> {
+    Ok(Protected { put: PutSecretValue::parse(input.put, namespace)?, protection: input.protection })
 }
 
 impl Write for RestoreValue {
