@@ -4,122 +4,84 @@
 //! No protocol is named here, and no decision is taken in a front.
 //!
 //! ```text
-//! UseCases -> door    one state for authentication, authorization and data; decides writes again after a Conflict
-//!              |- throttle       shares of principals, failed authentications, requests in flight
-//!              |- authenticate   access keys and certificates
-//!              |- shape          from an input to a request that cannot be wrong
-//!              |- authorize      who may do what
-//!              |- secrets/       what each operation means
-//!              |- keys/          the same of keys
-//!              |- identity/      the same of users, groups, roles and their policies
-//!              |- accounts       the same of tenants
-//!              |- sessions/      credentials that end by themselves, and who gets some
-//!              |- work           how much one request may do, and when others have their turn
-//!              |- vault          values are sealed before they are proposed
-//!              |- touch          LastAccessedDate, once a day
-//!              |- trail/         searches in the audit trail
-//!              |- monitoring/    metrics, alarms, topics and usage
-//!              |- console/       signing in, and the questions that people ask
-//!              |- watch          changes of secrets, told to those who wait for them
-//!              |- rotations      what the leader does by itself: rotations of secrets, step by step
-//!              |- backups        of everything, for people and by schedule
-//!              `- record         the place of audit
+//! operations   the table of operations; the only module that frontends call
+//! pipeline     throttle, authenticate, validate, authorize, execute, audit
+//! secrets      Secrets Manager, and watches
+//! rotation     rotation operations, rotators and the leader's rotation engine
+//! kms          KMS keys
+//! iam          users, groups, roles and policies
+//! sts          temporary credentials
+//! cloudtrail   searches and verification of the audit trail
+//! cloudwatch   metrics, alarms, SNS topics and usage
+//! console      sign-in and the queries behind the web console
+//! admin        membership, upgrades, seal, certificates, accounts, quotas, backups and restore
+//! startup      builds the `Service` and registers each feature's runtime state
 //! ```
+//!
+//! A feature holds its use cases, its input validation (`validate`), its input and output types (`messages`) and its
+//! authorization targets (`targets`). Features depend on the pipeline, which runs a use case without knowing its type.
 //!
 //! [`Intake`] bounds what fronts hold of requests before they come here.
 //!
 //! What is deliberately not here: what a command does to the state (`state`), how it gets there (`consensus`), and
 //! every wire format.
 
-mod accounts;
-mod administration;
+mod admin;
 pub mod api;
-mod authenticate;
-mod authorities;
-mod authorize;
-mod backups;
-mod caller;
-mod cluster;
+mod cloudtrail;
+mod cloudwatch;
 mod console;
-mod declare;
-mod door;
-mod holds;
-mod identity;
-mod intake;
-mod key_uses;
-mod keys;
-mod monitoring;
-mod opened;
-mod policy_warnings;
-mod principals;
-mod quotas;
-mod reach;
-mod reads;
-mod record;
-mod registry;
-mod replicated;
-mod request_id;
-mod rotation_functions;
-mod rotations;
-mod sealing;
+mod iam;
+mod kms;
+mod operations;
+mod pipeline;
+mod rotation;
 mod secrets;
 mod service;
-mod sessions;
-mod shape;
-mod shredding;
 mod startup;
-mod terms;
+mod sts;
 #[cfg(test)]
 mod tests;
-mod throttle;
-mod touch;
-mod trail;
-mod trail_proofs;
-mod upgrades;
-mod use_cases;
-mod vault;
-mod watch;
-mod work;
 
-pub use self::monitoring::{MailServer, MailTls, Monitoring, MonitoringSettings, NotifySettings};
-pub use ::monitoring::{Prices, TrialKind};
-pub use audit::caller_name;
-pub use authorities::{AuthorityStatus, EndingClient, ListCertificatesOutput, NodeCertificate};
-pub use authorize::{Action, Decision, Effect};
-pub use backups::{
+pub use admin::backups::{
     BackupPieces, BackupStatus, DescribeBackupsOutput, ListBackupsOutput, RecoverSecretOutput, RewrapBackupOutput,
 };
-pub use caller::{Answer, CallSignature, Caller, Credential, SignatureCheck};
-pub use cluster::{
+pub use admin::barrier_terms::{ChangedTerms, TermKeeper, Terms, TermsHealth, resealed_for};
+pub use admin::certificates::{AuthorityStatus, EndingClient, ListCertificatesOutput, NodeCertificate};
+pub use admin::cluster::{
     CheckpointOutput, ClusterStatus, DigestOutput, NodeCheckpoint, NodeDigest, NodeFacts, NodeStatus, StateDigest,
     TransferLeaderOutput, VotersOutput,
 };
-pub use consensus::Role;
-pub use console::{ConsolePlace, LoadSample, SessionTimes, SignIn, Visitor};
-pub use holds::{DueDeletion, FailedTrial, HoldOutput, TryRotationsOutput};
-pub use intake::{Held, Intake};
-pub use key_service::ProviderKind;
-pub use policy::Kind as PolicyKind;
-pub use policy_warnings::policy_warnings;
-pub use quotas::{ListQuotasOutput, QuotaValue, SetQuotaOutput};
-pub use reach::Destinations;
-pub use reads::RelaxedReads;
-pub use record::rotation_event::{RotationEvent, RotationEventKind};
-pub use record::{Counts, Ending, Record, Recorder, Totals, TracingRecorder, TurnedAway};
-pub use request_id::new_request_id;
-pub use rotations::RotationSettings;
-pub use rotations::runtime::RotationCounts;
-pub use sealing::{
+pub use admin::quotas::{ListQuotasOutput, QuotaValue, SetQuotaOutput};
+pub use admin::restore::{DueDeletion, FailedTrial, HoldOutput, TryRotationsOutput};
+pub use admin::seal::{
     ChangeKeyringOutput, Given, KeyCustody, KeyringChange, NewProvider, PreparedKeyring, ProviderFacts, ProviderId,
     ProviderReport, SealOutput, SealStatus, SealStatusOutput, VerifyProvidersOutput,
 };
+pub use admin::upgrade::{KnownLevels, NodeLevels, UpgradeOutput};
+pub use audit::caller_name;
+pub use cloudtrail::verify::{NodeTrail, TrailAnchorsOutput, VerifyTrailOutput};
+pub use cloudwatch::{MailServer, MailTls, Monitoring, MonitoringSettings, NotifySettings};
+pub use consensus::Role;
+pub use console::{ConsolePlace, LoadSample, SessionTimes, SignIn, Visitor};
+pub use iam::policy_lint::policy_warnings;
+pub use key_service::ProviderKind;
+pub use kms::shredding::{KeyFate, KeyRemains, ShredStatus};
+pub use monitoring::{Prices, TrialKind};
+pub use operations::{Request, UseCases};
+pub use pipeline::audit::rotation_event::{RotationEvent, RotationEventKind};
+pub use pipeline::audit::{Counts, Ending, Record, Recorder, Totals, TracingRecorder, TurnedAway};
+pub use pipeline::authorize::{Action, Decision, Effect};
+pub use pipeline::caller::{Answer, CallSignature, Caller, Credential, SignatureCheck};
+pub use pipeline::consistency::RelaxedReads;
+pub use pipeline::egress::Destinations;
+pub use pipeline::intake::{Held, Intake};
+pub use pipeline::request_id::new_request_id;
+pub use pipeline::throttle::{Rate, ServiceLimits};
+pub use policy::Kind as PolicyKind;
+pub use rotation::RotationSettings;
+pub use rotation::runtime::RotationCounts;
+pub use secrets::watch::Watching;
 pub use service::{Clock, Service};
 #[cfg(any(test, fuzzing))]
-pub use sessions::fuzz;
-pub use shredding::{KeyFate, KeyRemains, ShredStatus};
-pub use terms::{ChangedTerms, TermKeeper, Terms, TermsHealth, resealed_for};
-pub use throttle::{Rate, ServiceLimits};
-pub use trail_proofs::{NodeTrail, TrailAnchorsOutput, VerifyTrailOutput};
-pub use upgrades::{KnownLevels, NodeLevels, UpgradeOutput};
-pub use use_cases::{Request, UseCases};
-pub use watch::Watching;
+pub use sts::fuzz;

@@ -7,9 +7,9 @@ use std::sync::atomic::AtomicUsize;
 use consensus::Replica;
 use types::NodeId;
 
-use crate::door::Door;
-use crate::intake::Intake;
-use crate::reach::{Destinations, Reach};
+use crate::pipeline::Door;
+use crate::pipeline::egress::{Destinations, Reach};
+use crate::pipeline::intake::Intake;
 
 /// The clock of this node, for what is not replicated: signature dates and stamps of forged answers.
 pub use consensus::Clock;

@@ -7,22 +7,22 @@ use consensus::{Clock, Replica};
 use key_service::Barrier;
 use types::Region;
 
-use crate::backups::BackupState;
+use crate::admin::backups::BackupState;
+use crate::admin::seal::{KeyCustody, Providers};
+use crate::cloudwatch::Monitor;
 use crate::console::{ConsolePlace, Hashing, Load, Searches};
-use crate::door::Door;
-use crate::intake::Intake;
-use crate::monitoring::Monitor;
-use crate::reads::RelaxedReads;
-use crate::record::Recorder;
-use crate::replicated::Replicated;
-use crate::rotations::runtime::RotationState;
-use crate::sealing::{KeyCustody, Providers};
+use crate::pipeline::Door;
+use crate::pipeline::audit::Recorder;
+use crate::pipeline::consistency::RelaxedReads;
+use crate::pipeline::intake::Intake;
+use crate::pipeline::replicated::Replicated;
+use crate::pipeline::throttle::ServiceLimits;
+use crate::rotation::runtime::RotationState;
 use crate::secrets::DateOrders;
+use crate::secrets::last_accessed::Touches;
+use crate::secrets::watch::Watchers;
 use crate::service::Service;
-use crate::sessions::web_identity::IdentityProviders;
-use crate::throttle::ServiceLimits;
-use crate::touch::Touches;
-use crate::watch::Watchers;
+use crate::sts::web_identity::IdentityProviders;
 
 impl Service {
     /// Builds the service over a running replica, and has it work on keys whenever the replica leads. The first of the
@@ -51,8 +51,8 @@ impl Service {
                 door.recording.purged(purged);
             }
         });
-        tasks::spawn(crate::record::keep(Arc::downgrade(&door)));
-        tasks::spawn(crate::keys::work::run(Arc::downgrade(&door)));
+        tasks::spawn(crate::pipeline::audit::keep(Arc::downgrade(&door)));
+        tasks::spawn(crate::kms::maintenance::run(Arc::downgrade(&door)));
         Self { door, intake: Intake::default() }
     }
 }

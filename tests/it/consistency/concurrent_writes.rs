@@ -20,7 +20,7 @@ use tonic::transport::Channel;
 use self::naive::Model;
 use crate::support::frontends::in_aws_words;
 
-#[path = "../../../crates/service/src/tests/naive/model.rs"]
+#[path = "../../../crates/service/src/tests/secrets/model_based/model.rs"]
 #[allow(dead_code, reason = "only the operations that race are used here")]
 mod naive;
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use proto::keys::v1 as keys_pb;
 use proto::keys::v1::keys_client::KeysClient;
-use service::api::keys::{
+use service::api::kms::{
     CreateGrantInput, CreateGrantOutput, DecryptInput, DecryptOutput, DisableKeyInput, EncryptInput, EncryptOutput,
     GrantConstraints, GrantListEntry, ListGrantsInput, ListGrantsOutput,
 };

@@ -4,23 +4,23 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use api::answers;
+use api::console::{ExplainOwnAccessInput, ListAllowedPrincipalsInput};
 use policy::{Kind, Policy};
 use serde_json::Value;
 use types::{AccountId, ApiError, ErrorCode, Namespace, Principal, SessionName, limits};
 
 use super::ForEverybody;
-use super::history::OfSecret;
-use crate::api::console::{ExplainOwnAccessInput, ListAllowedPrincipalsInput};
-use crate::authorize::access::{Terms, terms, terms_of_stranger};
-use crate::authorize::saved::no_policy;
-use crate::authorize::secrets::CurrentValue;
-use crate::authorize::{Action, Authorized, Object, SecretObject, also_allowed, may_use_key};
-use crate::declare::{no_resource, use_case};
-use crate::door::resource_id::secret_target;
-use crate::door::{Read, View};
+use super::secret_history::OfSecret;
+use crate::pipeline::authorize::access_analysis::{Terms, terms, terms_of_stranger};
+use crate::pipeline::authorize::{Action, Authorized, Object, SecretObject, also_allowed, may_use_key};
+use crate::pipeline::macros::{no_resource, use_case};
+use crate::pipeline::resource_id::secret_target;
+use crate::pipeline::validate::Constraints;
+use crate::pipeline::{Read, View};
+use crate::secrets::backed_up::no_policy;
 use crate::secrets::key_uses;
-use crate::shape::constraints::Constraints;
-use crate::shape::malformed;
+use crate::secrets::targets::CurrentValue;
+use crate::secrets::validate::malformed;
 
 const OWN_ACTIONS: usize = 50;
 /// Steps of explaining one decision.

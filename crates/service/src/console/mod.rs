@@ -3,23 +3,23 @@
 //! The crate `console` has the pages. Its requests pass the same door as all others, with a cookie as their credential.
 
 mod access;
-mod history;
-mod load;
+mod node_load;
 mod passwords;
 mod search;
+mod secret_history;
 mod sign_in;
 
 pub(crate) use access::{ExplainOwnAccess, ListAllowedPrincipals};
-pub(crate) use history::{DescribeSecretHistory, PreviewSchedule};
-pub use load::LoadSample;
-pub(crate) use load::{DescribeNodeLoad, Load};
+pub use node_load::LoadSample;
+pub(crate) use node_load::{DescribeNodeLoad, Load};
 pub(crate) use passwords::{DeleteLoginProfile, GetLoginProfile, Hashing};
 pub(crate) use search::{SearchSecrets, Searches};
+pub(crate) use secret_history::{DescribeSecretHistory, PreviewSchedule};
 pub(crate) use sign_in::CreateConsoleLink;
 pub use sign_in::{ConsolePlace, SessionTimes, SignIn, Visitor};
 
-use crate::authorize::{Object, Target};
-use crate::door::View;
+use crate::pipeline::View;
+use crate::pipeline::authorize::{Object, Target};
 
 /// A request that every proved caller may make: it tells or gives nothing that the caller does not have.
 pub(crate) struct ForEverybody<T>(T);

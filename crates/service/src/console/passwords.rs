@@ -6,23 +6,23 @@
 use std::sync::Arc;
 
 use api::answers;
+use api::login_profiles::{
+    ChangePasswordInput, CreateLoginProfileInput, DeleteLoginProfileInput, GetLoginProfileInput,
+    UpdateLoginProfileInput,
+};
 use key_service::password;
 use state::{Applied, Command, LoginProfile, NotePassword, Password, PutLoginProfile, User};
 use tasks::{FairPool, PoolLimits, Source};
 use types::{AccountId, ApiError, ErrorCode, Plaintext, Principal, Timestamp, UserName, limits};
 
-use crate::api::login_profiles::{
-    ChangePasswordInput, CreateLoginProfileInput, DeleteLoginProfileInput, GetLoginProfileInput,
-    UpdateLoginProfileInput,
-};
-use crate::authorize::{Action, Authorized, authorize};
-use crate::caller::{Answer, Caller};
-use crate::declare::{changes, use_case};
-use crate::door::{Door, Plan, Read, View, Write};
-use crate::identity::id_of;
-use crate::record::{OpenRecord, Shown};
-use crate::replicated::Replicated;
-use crate::shape::identity::{IdentityRequest, PasswordAsked, on_login_profile};
+use crate::iam::id_of;
+use crate::iam::validate::{IdentityRequest, PasswordAsked, on_login_profile};
+use crate::pipeline::audit::{OpenRecord, Shown};
+use crate::pipeline::authorize::{Action, Authorized, authorize};
+use crate::pipeline::caller::{Answer, Caller};
+use crate::pipeline::macros::{changes, use_case};
+use crate::pipeline::replicated::Replicated;
+use crate::pipeline::{Door, Plan, Read, View, Write};
 
 /// Hashes that a node computes at once, with 64 MiB each, and those that may wait. A hash is short, so one client may
 /// use both slots: waiters are served round-robin, and the busiest client loses its place in a full queue.

@@ -8,18 +8,18 @@ use std::ops::Bound::Excluded;
 use std::sync::Arc;
 
 use api::answers;
+use api::console::SearchSecretsInput;
 use state::{NamespaceIndex, RotationResult, Secret, State};
 use tasks::{FairPool, PoolLimits};
 use types::{AccountId, ApiError, ErrorCode, Namespace, Region, SecretName, Steps, Timestamp};
 
-use crate::api::console::SearchSecretsInput;
-use crate::authorize::Authorized;
-use crate::declare::{no_resource, use_case};
-use crate::door::{Read, View};
-use crate::secrets::rotation::describe as describe_rotation;
+use crate::pipeline::authorize::Authorized;
+use crate::pipeline::budget::too_much;
+use crate::pipeline::macros::{no_resource, use_case};
+use crate::pipeline::validate::Constraints;
+use crate::pipeline::{Read, View};
+use crate::rotation::rotate_secret::describe as describe_rotation;
 use crate::secrets::{key_of, name_bounds};
-use crate::shape::constraints::Constraints;
-use crate::work::too_much;
 
 const WORDS: usize = 8;
 const FOLDERS: usize = 50;

@@ -4,23 +4,24 @@ use std::fmt;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use api::console::CreateConsoleLinkInput;
 use api::{Value, answers};
 use consensus::Published;
 use state::{Applied, Command, EndSession, Parent, Refusal, State};
 use types::{AccessKeyId, AccountId, ApiError, ErrorCode, Namespace, Plaintext, Principal, Timestamp, UserName};
 
 use super::ForEverybody;
-use crate::api::console::CreateConsoleLinkInput;
-use crate::authenticate::Proved;
-use crate::authorize::{Action, Authorized, ConsoleAccess, authorize};
-use crate::caller::{Caller, Credential, SignatureCheck};
-use crate::declare::use_case;
-use crate::door::{Door, Plan, View, Write, deadline};
-use crate::record::OpenRecord;
-use crate::replicated::Replicated;
+use crate::pipeline::audit::OpenRecord;
+use crate::pipeline::authenticate::Proved;
+use crate::pipeline::authenticate::session::{Claims, ConsoleTerms, Holder, Origin, Person, Purpose, Session};
+use crate::pipeline::authorize::{Action, Authorized, ConsoleAccess, authorize};
+use crate::pipeline::caller::{Caller, Credential, SignatureCheck};
+use crate::pipeline::macros::use_case;
+use crate::pipeline::replicated::Replicated;
+use crate::pipeline::{Door, Plan, View, Write, deadline};
 use crate::service::Service;
-use crate::sessions::{Claims, ConsoleTerms, Holder, Origin, Person, Purpose, Session, mfa};
-use crate::shape::identity::sts::MfaCode;
+use crate::sts::mfa;
+use crate::sts::validate::MfaCode;
 
 /// Time for which a link is good.
 const LINK_TIME: Duration = Duration::from_secs(60);

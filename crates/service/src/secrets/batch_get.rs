@@ -8,13 +8,13 @@ use types::ApiError;
 
 use super::get::current;
 use super::list::page;
+use super::messages::{BatchErrorOutput, BatchGetSecretValueInput, BatchGetSecretValueOutput};
 use super::next_token::Lister;
-use crate::api::{BatchErrorOutput, BatchGetSecretValueInput, BatchGetSecretValueOutput};
-use crate::authorize::secrets::CurrentValue;
-use crate::authorize::{Action, Authorized, Target, authorize};
-use crate::declare::use_case;
-use crate::door::{Read, View};
-use crate::shape::{self, BatchGetSecretValueRequest, NamedSecret};
+use super::targets::CurrentValue;
+use super::validate::{self, BatchGetSecretValueRequest, NamedSecret};
+use crate::pipeline::authorize::{Action, Authorized, Target, authorize};
+use crate::pipeline::macros::use_case;
+use crate::pipeline::{Read, View};
 
 /// Steps of opening the longest value.
 const STEPS_PER_VALUE: u64 = 1 << 16;
@@ -22,7 +22,7 @@ const STEPS_PER_VALUE: u64 = 1 << 16;
 use_case! {
     /// Reads the current values of several secrets: each as GetSecretValue would, and each failing alone.
     BatchGetSecretValue(BatchGetSecretValueInput => BatchGetSecretValueRequest) -> BatchGetSecretValueOutput
-        = shape::batch_get_secret_value;
+        = validate::batch_get_secret_value;
 }
 
 /// A secret of a batch by the name that an error gives it, and the view of the account that it is in.

@@ -4,21 +4,21 @@ use state::{Applied, Command};
 use types::ApiError;
 
 use super::default_key::{KeyOfSecret, given_alias, kms_key_id};
-use super::key_use::{may_put_under, seal};
+use super::encryption::{may_put_under, seal};
+use super::messages::{CreateSecretInput, CreateSecretOutput};
 use super::replication::{describe, new_replicas, no_cross_account, record_overwritten};
-use crate::api::{CreateSecretInput, CreateSecretOutput};
-use crate::authorize::{Action, Authorized, also_allowed, may_tag};
-use crate::declare::use_case;
-use crate::door::{Plan, View, Write};
-use crate::shape::{self, CreateSecretRequest};
-use crate::vault::{SealingKeys, VersionOf};
+use super::validate::{self, CreateSecretRequest};
+use crate::pipeline::authorize::{Action, Authorized, also_allowed, may_tag};
+use crate::pipeline::macros::use_case;
+use crate::pipeline::vault::{SealingKeys, VersionOf};
+use crate::pipeline::{Plan, View, Write};
 
 use_case! {
     /// Makes a secret, with or without a first version.
     ///
     /// Whether the name is free, and whether the token was used before, is for `apply` to say: the command is proposed
     /// in any case, and a retry is answered with the secret that it finds.
-    CreateSecret(CreateSecretInput => CreateSecretRequest) -> CreateSecretOutput = shape::create_secret;
+    CreateSecret(CreateSecretInput => CreateSecretRequest) -> CreateSecretOutput = validate::create_secret;
 }
 
 impl Write for CreateSecret {

@@ -6,9 +6,9 @@ use key_service::KeyMaterial;
 use state::{Command, CreateKey, EncryptionKey, KeyManager, KeyState, KmsKeyId, Secret, State, Version};
 use types::{AliasName, ApiError, ErrorCode, KeyId, Namespace};
 
-use crate::door::View;
-use crate::door::resource_id::{DEFAULT_ALIAS, KeyName, KeyTarget, key_arn};
-use crate::vault::{SealingKeys, cannot_encrypt};
+use crate::pipeline::View;
+use crate::pipeline::resource_id::{DEFAULT_ALIAS, KeyName, KeyTarget, key_arn};
+use crate::pipeline::vault::{SealingKeys, cannot_encrypt};
 
 /// The beginning of AWS's message before the words of KMS.
 const INVALID_KEY: &str = "The operation failed because of an invalid KMS key: ";
@@ -160,7 +160,7 @@ pub(super) fn listed_id(secret: &Secret, version: &Version, state: &State) -> Op
 
 /// The default key of an account and region that have none yet.
 pub(super) fn make_default_key(namespace: &Namespace, view: &View<'_>) -> Command {
-    let key = KeyId(crate::request_id::new_uuid());
+    let key = KeyId(crate::pipeline::request_id::new_uuid());
     Command::CreateKey(CreateKey {
         namespace: namespace.clone(),
         key,

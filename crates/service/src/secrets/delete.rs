@@ -3,18 +3,18 @@
 use state::{Applied, Command, DeleteMode};
 use types::{ApiError, ErrorCode, SecretId};
 
+use super::messages::{DeleteSecretInput, DeleteSecretOutput};
 use super::new_arn;
-use crate::api::{DeleteSecretInput, DeleteSecretOutput};
-use crate::authorize::Authorized;
-use crate::declare::use_case;
-use crate::door::resource_id::SecretTarget;
-use crate::door::{Plan, View, Write};
-use crate::record::DeletionEvent;
-use crate::shape::{self, DeleteSecretRequest};
+use super::validate::{self, DeleteSecretRequest};
+use crate::pipeline::audit::DeletionEvent;
+use crate::pipeline::authorize::Authorized;
+use crate::pipeline::macros::use_case;
+use crate::pipeline::resource_id::SecretTarget;
+use crate::pipeline::{Plan, View, Write};
 
 use_case! {
     /// Schedules a secret for deletion, anew where it is scheduled already, or deletes it at once.
-    DeleteSecret(DeleteSecretInput => DeleteSecretRequest) -> DeleteSecretOutput = shape::delete_secret;
+    DeleteSecret(DeleteSecretInput => DeleteSecretRequest) -> DeleteSecretOutput = validate::delete_secret;
 }
 
 impl Write for DeleteSecret {

@@ -3,16 +3,17 @@
 use state::{Secret, State};
 use types::ApiError;
 
-use super::{replication, rotation};
-use crate::api::{DescribeSecretInput, SecretDescription};
-use crate::authorize::Authorized;
-use crate::declare::use_case;
-use crate::door::{Read, View};
-use crate::shape::{self, DescribeSecretRequest};
+use super::messages::{DescribeSecretInput, SecretDescription};
+use super::replication;
+use super::validate::{self, DescribeSecretRequest};
+use crate::pipeline::authorize::Authorized;
+use crate::pipeline::macros::use_case;
+use crate::pipeline::{Read, View};
+use crate::rotation::rotate_secret;
 
 use_case! {
     /// Reads a secret's metadata, also while it is scheduled for deletion.
-    DescribeSecret(DescribeSecretInput => DescribeSecretRequest) -> SecretDescription = shape::describe_secret;
+    DescribeSecret(DescribeSecretInput => DescribeSecretRequest) -> SecretDescription = validate::describe_secret;
 }
 
 impl Read for DescribeSecret {
@@ -44,7 +45,7 @@ pub(crate) fn describe(secret: &Secret, state: &State) -> SecretDescription {
         deleted_date: secret.deletion.map(|deletion| deletion.asked),
         primary_region: state.primary_region(secret).cloned(),
         replication_status: Vec::new(),
-        rotation: rotation::describe(secret),
+        rotation: rotate_secret::describe(secret),
         version_ids_to_stages: labelled
             .into_iter()
             .map(|version| (version.id.clone(), secret.stages_of(&version.id)))

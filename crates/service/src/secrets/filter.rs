@@ -8,8 +8,8 @@
 use state::Secret;
 use types::{ApiError, Region, limits};
 
-use crate::shape::{Filter, FilterKey, FilterValue};
-use crate::work::Work;
+use super::validate::{Filter, FilterKey, FilterValue};
+use crate::pipeline::budget::Work;
 
 /// Steps of comparing one attribute with one prefix.
 const STEPS_PER_PREFIX: u64 = 4;

@@ -3,17 +3,17 @@
 use state::{Secret, VersionEntry};
 use types::{ApiError, ErrorCode, StagingLabel, VersionId};
 
-use super::key_use;
-use crate::api::{GetSecretValueInput, GetSecretValueOutput};
-use crate::authorize::Authorized;
-use crate::declare::use_case;
-use crate::door::{Read, View};
-use crate::shape::{self, GetSecretValueRequest};
-use crate::vault::SecretValue;
+use super::encryption;
+use super::messages::{GetSecretValueInput, GetSecretValueOutput};
+use super::validate::{self, GetSecretValueRequest};
+use crate::pipeline::authorize::Authorized;
+use crate::pipeline::macros::use_case;
+use crate::pipeline::vault::SecretValue;
+use crate::pipeline::{Read, View};
 
 use_case! {
     /// Reads a version's value, by id, by label, or the current one.
-    GetSecretValue(GetSecretValueInput => GetSecretValueRequest) -> GetSecretValueOutput = shape::get_secret_value;
+    GetSecretValue(GetSecretValueInput => GetSecretValueRequest) -> GetSecretValueOutput = validate::get_secret_value;
 }
 
 impl Read for GetSecretValue {
@@ -59,7 +59,7 @@ pub(crate) fn value_of(secret: &Secret, id: &VersionId, view: &View<'_>) -> Resu
 /// The version's value, if it has one.
 fn open(secret: &Secret, entry: &VersionEntry, view: &View<'_>) -> Result<Option<GetSecretValueOutput>, ApiError> {
     let version = &entry.version;
-    let Some(value) = key_use::open(secret, version, view)? else { return Ok(None) };
+    let Some(value) = encryption::open(secret, version, view)? else { return Ok(None) };
     Ok(Some(GetSecretValueOutput {
         value,
         arn: secret.arn.clone(),

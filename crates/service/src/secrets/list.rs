@@ -1,7 +1,7 @@
 //! ListSecrets.
 //!
 //! The state keeps secrets in the orders of creation and of names, and a node the orders by date that it is asked for
-//! (`date_orders.rs`). So a page walks on from where the last one ended.
+//! (`date_index.rs`). So a page walks on from where the last one ended.
 //!
 //! A listing by a prefix of names uses the order of names where few secrets have the prefix, and walks in the order of
 //! creation where that fills a page sooner. Neither alone would do for a million secrets.
@@ -16,12 +16,12 @@ use types::{ApiError, SecretName, limits};
 use super::DateOrders;
 use super::describe::describe;
 use super::filter::{Filters, name_prefix};
+use super::messages::{ListSecretsInput, ListSecretsOutput};
 use super::next_token::{Lister, Listing, Position};
-use crate::api::{ListSecretsInput, ListSecretsOutput};
-use crate::authorize::Authorized;
-use crate::declare::use_case;
-use crate::door::{Read, View};
-use crate::shape::{self, ListSecretsRequest, SortBy};
+use super::validate::{self, ListSecretsRequest, SortBy};
+use crate::pipeline::authorize::Authorized;
+use crate::pipeline::macros::use_case;
+use crate::pipeline::{Read, View};
 
 /// Steps of looking at one secret, its filters apart.
 const STEPS_PER_SECRET: u64 = 512;
@@ -37,7 +37,7 @@ const PART_OF_A_PAGE: u64 = 4;
 
 use_case! {
     /// Lists the metadata of secrets.
-    ListSecrets(ListSecretsInput => ListSecretsRequest) -> ListSecretsOutput = |input, _| shape::list_secrets(input);
+    ListSecrets(ListSecretsInput => ListSecretsRequest) -> ListSecretsOutput = |input, _| validate::list_secrets(input);
 }
 
 impl Read for ListSecrets {
@@ -63,7 +63,7 @@ fn listing<'a>(request: &'a ListSecretsRequest, view: &'a View<'_>, lister: List
 /// One page of secrets, and the token of the next one.
 ///
 /// # Errors
-/// InvalidNextToken; those of [`Work::pause`](crate::work::Work::pause).
+/// InvalidNextToken; those of [`Work::pause`](crate::pipeline::budget::Work::pause).
 pub(super) async fn page(
     request: &ListSecretsRequest,
     view: &View<'_>,

@@ -1,36 +1,40 @@
 //! The operations on secrets. They check in AWS's order: existence, deletion window, the rest.
 
+pub(crate) mod backed_up;
 mod batch_get;
 mod create;
-mod date_orders;
-mod default_key;
+mod date_index;
+pub(crate) mod default_key;
 mod delete;
 pub(crate) mod describe;
+pub(crate) mod encryption;
 mod filter;
 mod get;
-mod key_use;
+pub(crate) mod last_accessed;
 mod list;
+pub(crate) mod messages;
 mod next_token;
 mod put;
 pub(crate) mod random_password;
 mod replication;
 mod resource_policies;
 mod restore;
-pub(crate) mod rotation;
-pub(crate) mod rotation_progress;
-mod tag;
+mod tags;
+pub(crate) mod targets;
 mod update;
+pub(crate) mod validate;
 mod version_stage;
 mod versions;
+pub(crate) mod watch;
 
 pub(crate) use batch_get::BatchGetSecretValue;
 pub(crate) use create::CreateSecret;
-pub(crate) use date_orders::DateOrders;
+pub(crate) use date_index::DateOrders;
 pub(crate) use default_key::key_of;
 pub(crate) use delete::DeleteSecret;
 pub(crate) use describe::{DescribeSecret, describe};
+pub(crate) use encryption::{KeyUse, has_same_keys, key_of_current, key_uses, may_have_value_used, saved_value};
 pub(crate) use get::{GetSecretValue, value_of};
-pub(crate) use key_use::{KeyUse, has_same_keys, key_of_current, key_uses, may_have_value_used, saved_value};
 pub(crate) use list::{ListSecrets, name_bounds};
 pub(crate) use put::{PutSecretValue, plan_value};
 pub(crate) use random_password::{GetRandomPassword, random_password};
@@ -42,7 +46,7 @@ pub(crate) use resource_policies::{
     DeleteResourcePolicy, GetResourcePolicy, ListResourcePolicies, PutResourcePolicy, ValidateResourcePolicy,
 };
 pub(crate) use restore::RestoreSecret;
-pub(crate) use tag::{TagResource, UntagResource};
+pub(crate) use tags::{TagResource, UntagResource};
 pub(crate) use update::UpdateSecret;
 pub(crate) use version_stage::UpdateSecretVersionStage;
 pub(crate) use versions::ListSecretVersionIds;
@@ -51,7 +55,7 @@ use state::Applied;
 use types::names::ARN_SUFFIX_CHARS;
 use types::{Namespace, SecretArn, SecretName};
 
-use crate::api::SecretOutput;
+use messages::SecretOutput;
 
 const SUFFIX_ALPHABET: &[u8; 62] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
 

@@ -7,7 +7,7 @@ use state::{Secret, SecretUid};
 use types::{ApiError, ErrorCode, Namespace, Principal, SecretArn, SecretName, Timestamp};
 use zeroize::Zeroizing;
 
-use crate::shape::{ListSecretsRequest, SortBy};
+use super::validate::{ListSecretsRequest, SortBy};
 
 /// The first byte of a token's binding, so that no token of one kind of listing is good for another.
 const LIST_VERSIONS: u8 = 2;
@@ -172,14 +172,14 @@ mod tests {
     use types::{ClusterId, Region, limits};
 
     use super::*;
-    use crate::api::{FilterInput, ListSecretsInput};
-    use crate::shape;
+    use crate::secrets::messages::{FilterInput, ListSecretsInput};
+    use crate::secrets::validate;
 
     fn request(change: impl FnOnce(&mut ListSecretsInput)) -> ListSecretsRequest {
         let filter = |value: &str| FilterInput { key: Some("name".to_owned()), values: Some(vec![value.to_owned()]) };
         let mut input = ListSecretsInput { filters: Some(vec![filter("a"), filter("b")]), ..Default::default() };
         change(&mut input);
-        shape::list_secrets(input).unwrap()
+        validate::list_secrets(input).unwrap()
     }
 
     fn namespace(region: &str) -> Namespace {

@@ -5,14 +5,14 @@ use state::{Applied, Command, Quota, Secret};
 use types::{ApiError, StagingLabel, VersionId};
 
 use super::default_key::{KeyOfSecret, sealing_keys};
-use super::key_use::seal;
-use crate::api::{PutSecretValueInput, PutSecretValueOutput};
-use crate::authorize::Authorized;
-use crate::declare::use_case;
-use crate::door::resource_id::SecretTarget;
-use crate::door::{Plan, View, Write};
-use crate::shape::{self, PutSecretValueRequest};
-use crate::vault::{SecretValue, VersionOf};
+use super::encryption::seal;
+use super::messages::{PutSecretValueInput, PutSecretValueOutput};
+use super::validate::{self, PutSecretValueRequest};
+use crate::pipeline::authorize::Authorized;
+use crate::pipeline::macros::use_case;
+use crate::pipeline::resource_id::SecretTarget;
+use crate::pipeline::vault::{SecretValue, VersionOf};
+use crate::pipeline::{Plan, View, Write};
 
 /// Plans a value for a version of a secret.
 ///
@@ -65,7 +65,7 @@ use_case! {
     /// Makes a version.
     ///
     /// Whether the token was used before, and with the same value, is for `apply` to say.
-    PutSecretValue(PutSecretValueInput => PutSecretValueRequest) -> PutSecretValueOutput = shape::put_secret_value;
+    PutSecretValue(PutSecretValueInput => PutSecretValueRequest) -> PutSecretValueOutput = validate::put_secret_value;
 }
 
 impl Write for PutSecretValue {

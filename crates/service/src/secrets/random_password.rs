@@ -3,16 +3,16 @@
 use types::{ApiError, Plaintext};
 use zeroize::Zeroizing;
 
-use crate::api::{GetRandomPasswordInput, GetRandomPasswordOutput};
-use crate::authorize::Authorized;
-use crate::declare::use_case;
-use crate::door::{Read, View};
-use crate::shape::{self, GetRandomPasswordRequest};
+use super::messages::{GetRandomPasswordInput, GetRandomPasswordOutput};
+use super::validate::{self, GetRandomPasswordRequest};
+use crate::pipeline::authorize::Authorized;
+use crate::pipeline::macros::use_case;
+use crate::pipeline::{Read, View};
 
 use_case! {
     /// Makes a password, which is kept nowhere.
     GetRandomPassword(GetRandomPasswordInput => GetRandomPasswordRequest) -> GetRandomPasswordOutput
-        = |input, _| shape::get_random_password(input);
+        = |input, _| validate::get_random_password(input);
 }
 
 impl Read for GetRandomPassword {
@@ -26,7 +26,7 @@ impl Read for GetRandomPassword {
 /// # Errors
 /// ValidationException, InvalidParameter.
 pub(crate) fn random_password(input: GetRandomPasswordInput) -> Result<Plaintext, ApiError> {
-    Ok(password(&shape::get_random_password(input)?, &mut Draws::default()))
+    Ok(password(&validate::get_random_password(input)?, &mut Draws::default()))
 }
 
 /// One character of each required type, others of any, and all of them in an order that is drawn too.
@@ -88,7 +88,7 @@ mod tests {
     use super::*;
 
     fn made(input: GetRandomPasswordInput) -> String {
-        let request = shape::get_random_password(input).unwrap();
+        let request = validate::get_random_password(input).unwrap();
         let password = password(&request, &mut Draws::default());
         String::from_utf8(password.expose_secret().to_vec()).unwrap()
     }

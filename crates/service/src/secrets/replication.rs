@@ -13,22 +13,22 @@ use state::{
 use types::{AliasName, ApiError, ErrorCode, Namespace, Region, SecretArn, SecretName, VersionId, limits};
 
 use super::default_key::{KeyOfSecret, customer_key, given_alias, key_of, kms_key_id, make_default_key};
-use super::key_use::{may_decrypt, may_encrypt, may_put_under, may_use_own_key, newest, under};
-use crate::api::{
+use super::encryption::{may_decrypt, may_encrypt, may_put_under, may_use_own_key, newest, under};
+use super::messages::{
     AssociateCrossAccountReplicaInput, DisassociateCrossAccountReplicaInput, RemoveRegionsFromReplicationInput,
     ReplicateSecretToRegionsInput, ReplicationOutput, ReplicationStatusDescription, StopReplicationToReplicaInput,
     StopReplicationToReplicaOutput,
 };
-use crate::authorize::{Authorized, may_overwrite};
-use crate::declare::use_case;
-use crate::door::resource_id::DEFAULT_ALIAS;
-use crate::door::{Plan, Read, View, Write};
-use crate::record::DeletionEvent;
-use crate::shape::{
+use super::validate::{
     self, AskedReplicas, CrossAccountReplicaRequest, RemoveRegionsFromReplicationRequest,
     ReplicateSecretToRegionsRequest, StopReplicationToReplicaRequest, bad_replica_region,
 };
-use crate::vault::{Vault, Wrapped, cannot_decrypt};
+use crate::pipeline::audit::DeletionEvent;
+use crate::pipeline::authorize::{Authorized, may_overwrite};
+use crate::pipeline::macros::use_case;
+use crate::pipeline::resource_id::DEFAULT_ALIAS;
+use crate::pipeline::vault::{Vault, Wrapped, cannot_decrypt};
+use crate::pipeline::{Plan, Read, View, Write};
 
 const TOO_MANY_WRAPS: &str =
     "The secret has too many versions to be replicated to so many regions at once. Name fewer.";
@@ -39,7 +39,7 @@ const NO_CROSS_ACCOUNT: &str = "Replication to other accounts is not available h
 use_case! {
     /// Replicates a secret to more regions.
     ReplicateSecretToRegions(ReplicateSecretToRegionsInput => ReplicateSecretToRegionsRequest) -> ReplicationOutput
-        = shape::replicate_secret_to_regions;
+        = validate::replicate_secret_to_regions;
 }
 
 impl Write for ReplicateSecretToRegions {
@@ -75,7 +75,7 @@ impl Write for ReplicateSecretToRegions {
 use_case! {
     /// Deletes replicas of a secret, at once.
     RemoveRegionsFromReplication(RemoveRegionsFromReplicationInput => RemoveRegionsFromReplicationRequest)
-        -> ReplicationOutput = shape::remove_regions_from_replication;
+        -> ReplicationOutput = validate::remove_regions_from_replication;
 }
 
 impl Write for RemoveRegionsFromReplication {
@@ -100,7 +100,7 @@ impl Write for RemoveRegionsFromReplication {
 use_case! {
     /// Makes a replica a secret of its own.
     StopReplicationToReplica(StopReplicationToReplicaInput => StopReplicationToReplicaRequest)
-        -> StopReplicationToReplicaOutput = shape::stop_replication_to_replica;
+        -> StopReplicationToReplicaOutput = validate::stop_replication_to_replica;
 }
 
 impl Write for StopReplicationToReplica {
@@ -130,10 +130,10 @@ impl Write for StopReplicationToReplica {
 use_case! {
     /// Refuses: the other account would be one of this cluster, and how AWS links the two is not known.
     AssociateCrossAccountReplica(AssociateCrossAccountReplicaInput => CrossAccountReplicaRequest) -> Infallible
-        = shape::associate_cross_account_replica;
+        = validate::associate_cross_account_replica;
     /// Refuses for the same reason.
     DisassociateCrossAccountReplica(DisassociateCrossAccountReplicaInput => CrossAccountReplicaRequest) -> Infallible
-        = shape::disassociate_cross_account_replica;
+        = validate::disassociate_cross_account_replica;
 }
 
 impl Read for AssociateCrossAccountReplica {

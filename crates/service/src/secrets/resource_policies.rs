@@ -5,19 +5,19 @@
 use state::{Applied, Command};
 use types::{ApiError, ErrorCode};
 
-use crate::api::{
+use super::messages::{
     DEFAULT_POLICY_NAME, DeleteResourcePolicyInput, GetResourcePolicyInput, GetResourcePolicyOutput,
     ListResourcePoliciesInput, ListResourcePoliciesOutput, PolicyFinding, PutResourcePolicyInput, ResourcePolicyOutput,
     ValidateResourcePolicyInput, ValidateResourcePolicyOutput,
 };
-use crate::authorize::{Action, Authorized, authorize, locks_out};
-use crate::declare::use_case;
-use crate::door::{Plan, Read, View, Write};
-use crate::principals::missing_principal;
-use crate::shape::{
+use super::validate::{
     self, DeleteResourcePolicyRequest, GetResourcePolicyRequest, ListResourcePoliciesRequest, PutResourcePolicyRequest,
     ValidateResourcePolicyRequest,
 };
+use crate::iam::principals::missing_principal;
+use crate::pipeline::authorize::{Action, Authorized, authorize, locks_out};
+use crate::pipeline::macros::use_case;
+use crate::pipeline::{Plan, Read, View, Write};
 
 const ONE_POLICY: &str = "A secret has one policy, whose name is default. The PolicyName must be default.";
 const NO_SUCH_POLICY: &str = "Secrets Manager can't find the specified resource policy.";
@@ -30,7 +30,7 @@ const LOCK_OUT: PolicyFinding = PolicyFinding { check_name: "LOCK_OUT", error_me
 use_case! {
     /// Gives a secret a policy, in the place of the one that it has.
     PutResourcePolicy(PutResourcePolicyInput => PutResourcePolicyRequest) -> ResourcePolicyOutput
-        = shape::put_resource_policy;
+        = validate::put_resource_policy;
 }
 
 impl Write for PutResourcePolicy {
@@ -49,7 +49,7 @@ impl Write for PutResourcePolicy {
             return Err(ApiError::new(ErrorCode::InvalidParameter, LOCKS_OUT));
         }
         if let Some(missing) = missing_principal(&read.text, &read.policy, view) {
-            return Err(shape::malformed(&missing));
+            return Err(validate::malformed(&missing));
         }
         let policy = read.text.clone();
         Ok(Plan::Propose(Command::PutResourcePolicy(state::PutResourcePolicy { target, policy })))
@@ -65,7 +65,7 @@ use_case! {
     ///
     /// The read is never relaxed: it shows the current permissions.
     GetResourcePolicy(GetResourcePolicyInput => GetResourcePolicyRequest) -> GetResourcePolicyOutput
-        = shape::get_resource_policy;
+        = validate::get_resource_policy;
 }
 
 impl Read for GetResourcePolicy {
@@ -85,7 +85,7 @@ impl Read for GetResourcePolicy {
 use_case! {
     /// Takes the policy of a secret away. A secret without one stays as it is.
     DeleteResourcePolicy(DeleteResourcePolicyInput => DeleteResourcePolicyRequest) -> ResourcePolicyOutput
-        = shape::delete_resource_policy;
+        = validate::delete_resource_policy;
 }
 
 impl Write for DeleteResourcePolicy {
@@ -103,7 +103,7 @@ impl Write for DeleteResourcePolicy {
 use_case! {
     /// Says of a policy what PutResourcePolicy would refuse, and changes nothing.
     ValidateResourcePolicy(ValidateResourcePolicyInput => ValidateResourcePolicyRequest) -> ValidateResourcePolicyOutput
-        = shape::validate_resource_policy;
+        = validate::validate_resource_policy;
 }
 
 impl Read for ValidateResourcePolicy {
@@ -122,7 +122,7 @@ impl Read for ValidateResourcePolicy {
 use_case! {
     /// Lists the names of a secret's policies.
     ListResourcePolicies(ListResourcePoliciesInput => ListResourcePoliciesRequest) -> ListResourcePoliciesOutput
-        = shape::list_resource_policies;
+        = validate::list_resource_policies;
 }
 
 impl Read for ListResourcePolicies {

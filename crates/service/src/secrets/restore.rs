@@ -3,14 +3,14 @@
 use state::{Applied, Command};
 use types::{ApiError, Namespace};
 
-use crate::api::{RestoreSecretInput, SecretOutput};
-use crate::authorize::Authorized;
-use crate::authorize::secrets::on_their_secret;
-use crate::declare::use_case;
-use crate::door::resource_id::{SecretTarget, take_secret_id, target};
-use crate::door::{Plan, View, Write};
-use crate::record::DeletionEvent;
-use crate::shape::constraints::Constraints;
+use super::messages::{RestoreSecretInput, SecretOutput};
+use super::targets::on_their_secret;
+use crate::pipeline::audit::DeletionEvent;
+use crate::pipeline::authorize::Authorized;
+use crate::pipeline::macros::use_case;
+use crate::pipeline::resource_id::{SecretTarget, take_secret_id, target};
+use crate::pipeline::validate::Constraints;
+use crate::pipeline::{Plan, View, Write};
 
 /// RestoreSecret, parsed.
 #[derive(Debug)]

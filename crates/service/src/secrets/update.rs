@@ -6,21 +6,21 @@ use state::{Applied, Command, EncryptionKey, Secret, Version, VersionWrap, Versi
 use types::ApiError;
 
 use super::default_key::{KeyOfSecret, given_alias, key_of, kms_key_id, sealing_keys};
-use super::key_use::{may_decrypt, may_put_under, newest, seal, under};
+use super::encryption::{may_decrypt, may_put_under, newest, seal, under};
+use super::messages::{UpdateSecretInput, UpdateSecretOutput};
 use super::put::with_remedy;
 use super::replication::under_other_key;
-use crate::api::{UpdateSecretInput, UpdateSecretOutput};
-use crate::authorize::Authorized;
-use crate::declare::use_case;
-use crate::door::{Plan, View, Write, not_on_a_replica};
-use crate::shape::{self, UpdateSecretRequest};
-use crate::vault::{VersionOf, cannot_decrypt};
+use super::validate::{self, UpdateSecretRequest};
+use crate::pipeline::authorize::Authorized;
+use crate::pipeline::macros::use_case;
+use crate::pipeline::vault::{VersionOf, cannot_decrypt};
+use crate::pipeline::{Plan, View, Write, not_on_a_replica};
 
 use_case! {
     /// Changes metadata, makes a version, or both in one command.
     ///
     /// Whether the token was used before, and with the same value, is for `apply` to say.
-    UpdateSecret(UpdateSecretInput => UpdateSecretRequest) -> UpdateSecretOutput = shape::update_secret;
+    UpdateSecret(UpdateSecretInput => UpdateSecretRequest) -> UpdateSecretOutput = validate::update_secret;
 }
 
 impl Write for UpdateSecret {

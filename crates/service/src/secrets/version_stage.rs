@@ -3,18 +3,18 @@
 use state::{Applied, Command};
 use types::ApiError;
 
-use crate::api::{SecretOutput, UpdateSecretVersionStageInput};
-use crate::authorize::Authorized;
-use crate::declare::use_case;
-use crate::door::{Plan, View, Write};
-use crate::shape::{self, UpdateSecretVersionStageRequest};
+use super::messages::{SecretOutput, UpdateSecretVersionStageInput};
+use super::validate::{self, UpdateSecretVersionStageRequest};
+use crate::pipeline::authorize::Authorized;
+use crate::pipeline::macros::use_case;
+use crate::pipeline::{Plan, View, Write};
 
 use_case! {
     /// Moves a staging label.
     ///
     /// Where the label is, and so whether it may move, is for `apply` to say.
     UpdateSecretVersionStage(UpdateSecretVersionStageInput => UpdateSecretVersionStageRequest) -> SecretOutput
-        = shape::update_secret_version_stage;
+        = validate::update_secret_version_stage;
 }
 
 impl Write for UpdateSecretVersionStage {

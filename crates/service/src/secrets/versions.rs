@@ -4,17 +4,17 @@ use state::{Secret, VersionEntry};
 use types::ApiError;
 
 use super::default_key::listed_id;
+use super::messages::{ListSecretVersionIdsInput, ListSecretVersionIdsOutput, VersionDescription};
 use super::next_token::VersionListing;
-use crate::api::{ListSecretVersionIdsInput, ListSecretVersionIdsOutput, VersionDescription};
-use crate::authorize::Authorized;
-use crate::declare::use_case;
-use crate::door::{Read, View};
-use crate::shape::{self, ListSecretVersionIdsRequest};
+use super::validate::{self, ListSecretVersionIdsRequest};
+use crate::pipeline::authorize::Authorized;
+use crate::pipeline::macros::use_case;
+use crate::pipeline::{Read, View};
 
 use_case! {
     /// Lists the versions of a secret that have a value, also while it is scheduled for deletion.
     ListSecretVersionIds(ListSecretVersionIdsInput => ListSecretVersionIdsRequest) -> ListSecretVersionIdsOutput
-        = shape::list_secret_version_ids;
+        = validate::list_secret_version_ids;
 }
 
 impl Read for ListSecretVersionIds {

@@ -3,7 +3,7 @@
 //! They lie in the version of the primary, so a put writes one record, and a change of the primary's key touches no
 //! other region. The proposer makes them, from the wrap of the primary. If the key of a replica cannot be used, a put
 //! is taken without that wrap, since one region must not stop another. Until the leader has made the wrap
-//! (`service/src/keys/work.rs`), the version opens in that region by the wrap of the primary, and only while both keys
+//! (`service/src/kms/`), the version opens in that region by the wrap of the primary, and only while both keys
 //! may be used.
 //!
 //! A replica that was added or removed makes void what was sealed before, like a change of the secret's key.

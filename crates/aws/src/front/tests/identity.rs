@@ -1,10 +1,10 @@
 //! The Query protocol, end to end over a scripted service.
 
-use service::api::identity::{
+use service::api::iam::{
     AccessKeyMetadata, CreateAccessKeyInput, CreateAccessKeyOutput, CreateUserInput, CreateUserOutput, DeleteUserInput,
     GetRoleInput, GetRoleOutput, RoleDescription, UpdateRoleInput, UpdateRoleOutput, UserDescription,
 };
-use service::api::sessions::{GetCallerIdentityInput, GetCallerIdentityOutput};
+use service::api::sts::{GetCallerIdentityInput, GetCallerIdentityOutput};
 use types::{AccessKeyId, IdentityKind, RoleName, Tag, UniqueId, UserName};
 
 use super::*;

@@ -1,6 +1,6 @@
 //! KMS, over this front.
 
-use service::api::keys::{DisableKeyInput, EncryptInput, EncryptOutput, GenerateRandomInput, GenerateRandomOutput};
+use service::api::kms::{DisableKeyInput, EncryptInput, EncryptOutput, GenerateRandomInput, GenerateRandomOutput};
 
 use super::*;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use proptest::prelude::*;
-use service::api::keys::{
+use service::api::kms::{
     DecryptOutput, GrantConstraints, GrantListEntry, ListGrantsOutput, ListKeyRotationsOutput, RotationsListEntry,
     ScheduleKeyDeletionOutput,
 };

@@ -1,0 +1,270 @@
+//! Accounts of tenants: `conclave:*` actions, for the account that the cluster was started with alone.
+
+use api::accounts::{CloseAccountInput, CreateAccountInput, ListAccountsInput, ReopenAccountInput};
+use api::{Entries, Value, answers};
+use state::{Account, AccountChange, AccountState, Applied, ChangeAccount, Command};
+use types::{AccessKeyId, AccountId, ApiError, Namespace, Plaintext, Timestamp, limits};
+
+use crate::iam::validate::NewAccessKey;
+use crate::pipeline::audit::administration;
+use crate::pipeline::authorize::Authorized;
+use crate::pipeline::macros::{no_resource, use_case};
+use crate::pipeline::validate::Constraints;
+use crate::pipeline::{Plan, Read, UseCase, View, Write};
+
+/// Accounts of a page where the request does not say, and at most.
+const PAGE: std::ops::RangeInclusive<i64> = 1..=1_000;
+/// Numbers of twelve digits that do not begin with 0, which spreadsheets lose.
+const DRAWN_IDS: std::ops::Range<u64> = 100_000_000_000..1_000_000_000_000;
+
+/// An account.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct AccountDescription {
+    /// Id.
+    pub(crate) id: AccountId,
+    /// Name that its operators gave it.
+    pub(crate) name: String,
+    /// `OPEN`, `CLOSED`, `PURGING` or `PURGED`.
+    pub(crate) status: &'static str,
+    /// Time of its creation.
+    pub(crate) created: Timestamp,
+    /// End of the window in which a closed account can be opened again.
+    pub(crate) window_ends: Option<Timestamp>,
+}
+
+/// CreateAccount, parsed.
+#[derive(Debug)]
+pub(crate) struct CreateAccountRequest {
+    id: AccountId,
+    name: String,
+    root_key: NewAccessKey,
+}
+
+/// CreateAccount's answer.
+pub(crate) struct CreateAccountOutput {
+    /// The new account.
+    pub(crate) account_id: AccountId,
+    /// The public half of the root's access key.
+    pub(crate) access_key_id: AccessKeyId,
+    /// The secret half, which is shown this once.
+    pub(crate) secret_access_key: Plaintext,
+}
+
+use_case! {
+    /// Makes an account with a root of its own, whose access key is shown in the answer and never again.
+    CreateAccount(CreateAccountInput => CreateAccountRequest) -> CreateAccountOutput = parse_create_account;
+}
+
+fn parse_create_account(input: CreateAccountInput, _: &Namespace) -> Result<CreateAccountRequest, ApiError> {
+    let mut constraints = Constraints::default();
+    let name = constraints.required("name", input.name, limits::ACCOUNT_NAME_CHARS);
+    let id = input.account_id.map(|id| take_id(&mut constraints, Some(id)));
+    constraints.finish()?;
+    let id = id.unwrap_or_else(draw_id);
+    Ok(CreateAccountRequest { id: there(id)?, name, root_key: NewAccessKey::draw()? })
+}
+
+impl Write for CreateAccount {
+    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        let new = state::NewAccount {
+            name: request.name.as_str().into(),
+            access_key_id: request.root_key.id.clone(),
+            access_key_secret: request.root_key.seal(view.barrier),
+            root_certificate_uri: root_uri(request.id, view).into(),
+        };
+        Ok(change(request.id, AccountChange::Create(new)))
+    }
+
+    fn output(applied: Applied, request: &Self::Request, view: &View<'_>) -> Option<Self::Output> {
+        administration(Self::ACTION, view, &request.id.to_string());
+        (applied == Applied::AccountChanged).then(|| CreateAccountOutput {
+            account_id: request.id,
+            access_key_id: request.root_key.id.clone(),
+            secret_access_key: Plaintext::copy_from(request.root_key.secret.expose_secret()),
+        })
+    }
+}
+
+/// ListAccounts, parsed.
+#[derive(Debug)]
+pub(crate) struct ListAccountsRequest {
+    limit: usize,
+    after: Option<AccountId>,
+}
+
+/// ListAccounts' answer.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ListAccountsOutput {
+    /// One page, in the order of ids.
+    pub(crate) accounts: Vec<AccountDescription>,
+    /// Marker of the next page; absent on the last one.
+    pub(crate) marker: Option<String>,
+}
+
+use_case! {
+    /// Lists the accounts of tenants, those that were purged too.
+    ListAccounts(ListAccountsInput => ListAccountsRequest) -> ListAccountsOutput = parse_list_accounts;
+}
+
+fn parse_list_accounts(input: ListAccountsInput, _: &Namespace) -> Result<ListAccountsRequest, ApiError> {
+    let mut constraints = Constraints::default();
+    let limit = constraints.number("maxItems", input.max_items, PAGE).unwrap_or(*PAGE.end());
+    let after = input.marker.and_then(|marker| take_number(&mut constraints, "marker", &marker));
+    constraints.finish()?;
+    Ok(ListAccountsRequest { limit: usize::try_from(limit).unwrap_or(1), after })
+}
+
+impl Read for ListAccounts {
+    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+        let mut behind = view.state().accounts_after(request.after.as_ref()).peekable();
+        let accounts: Vec<_> = behind.by_ref().take(request.limit).map(|account| described(account)).collect();
+        let marker = accounts.last().filter(|_| behind.peek().is_some()).map(|last| last.id.to_string());
+        Ok(ListAccountsOutput { accounts, marker })
+    }
+}
+
+/// CloseAccount, parsed.
+#[derive(Debug)]
+pub(crate) struct CloseAccountRequest {
+    id: AccountId,
+    window_days: u32,
+}
+
+use_case! {
+    /// Closes an account: every node refuses all its credentials from then on.
+    CloseAccount(CloseAccountInput => CloseAccountRequest) -> AccountDescription = parse_close_account;
+}
+
+fn parse_close_account(input: CloseAccountInput, _: &Namespace) -> Result<CloseAccountRequest, ApiError> {
+    let mut constraints = Constraints::default();
+    let id = take_id(&mut constraints, input.account_id);
+    let days = constraints.number("windowInDays", input.window_in_days, limits::ACCOUNT_WINDOW_DAYS);
+    constraints.finish()?;
+    let days = days.and_then(|days| u32::try_from(days).ok());
+    Ok(CloseAccountRequest { id: there(id)?, window_days: days.unwrap_or(limits::DEFAULT_ACCOUNT_WINDOW_DAYS) })
+}
+
+impl Write for CloseAccount {
+    const ANSWERS_FROM_STATE: bool = true;
+
+    fn plan(request: &Authorized<'_, Self::Request>, _: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        Ok(change(request.id, AccountChange::Close { window_days: request.window_days }))
+    }
+
+    fn output(_: Applied, request: &Self::Request, view: &View<'_>) -> Option<Self::Output> {
+        administration(Self::ACTION, view, &request.id.to_string());
+        view.state().account(&request.id).map(|account| described(account))
+    }
+}
+
+/// ReopenAccount, parsed.
+#[derive(Debug)]
+pub(crate) struct ReopenAccountRequest {
+    id: AccountId,
+}
+
+use_case! {
+    /// Opens an account again, with all that it had.
+    ReopenAccount(ReopenAccountInput => ReopenAccountRequest) -> AccountDescription = parse_reopen_account;
+}
+
+fn parse_reopen_account(input: ReopenAccountInput, _: &Namespace) -> Result<ReopenAccountRequest, ApiError> {
+    let mut constraints = Constraints::default();
+    let id = take_id(&mut constraints, input.account_id);
+    constraints.finish()?;
+    Ok(ReopenAccountRequest { id: there(id)? })
+}
+
+impl Write for ReopenAccount {
+    const ANSWERS_FROM_STATE: bool = true;
+
+    fn plan(request: &Authorized<'_, Self::Request>, _: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        Ok(change(request.id, AccountChange::Reopen))
+    }
+
+    fn output(_: Applied, request: &Self::Request, view: &View<'_>) -> Option<Self::Output> {
+        administration(Self::ACTION, view, &request.id.to_string());
+        view.state().account(&request.id).map(|account| described(account))
+    }
+}
+
+/// An account as it stands in an answer.
+struct Described<'a>(&'a AccountDescription);
+
+answers! {
+    Described<'_>: |account| {
+        "AccountId": account.0.id,
+        "Name": account.0.name,
+        "Status": account.0.status,
+        "CreateDate": account.0.created,
+        "WindowEndDate": account.0.window_ends,
+    }
+    AccountDescription: |account| {
+        "Account": Described(account),
+    }
+    CreateAccountOutput: |created| {
+        "AccountId": created.account_id,
+        "AccessKeyId": created.access_key_id,
+        "SecretAccessKey": Value::SecretText(&created.secret_access_key),
+    }
+    ListAccountsOutput: |page| {
+        "Accounts": Entries(&page.accounts, |account, to| to(Value::Object(&Described(account)))),
+        "Marker": page.marker,
+    }
+}
+
+no_resource!(CreateAccountRequest, ListAccountsRequest, CloseAccountRequest, ReopenAccountRequest);
+
+fn change<T>(account: AccountId, change: AccountChange) -> Plan<T> {
+    Plan::Propose(Command::ChangeAccount(ChangeAccount { account, change }))
+}
+
+fn take_id(constraints: &mut Constraints, given: Option<String>) -> Option<AccountId> {
+    match given {
+        Some(given) => take_number(constraints, "accountId", &given),
+        None => {
+            constraints.null("accountId");
+            None
+        }
+    }
+}
+
+fn take_number(constraints: &mut Constraints, path: &str, given: &str) -> Option<AccountId> {
+    let id = given.parse().ok();
+    if id.is_none() {
+        constraints.broken(path, given, "Member must satisfy regular expression pattern: ^\\d{12}$");
+    }
+    id
+}
+
+/// The id that a constraint has let through.
+fn there(id: Option<AccountId>) -> Result<AccountId, ApiError> {
+    id.ok_or(types::ErrorCode::InternalService.into())
+}
+
+/// A random id, which hardly ever belongs to an account. If it does, `apply` refuses it.
+fn draw_id() -> Option<AccountId> {
+    let drawn = u64::from_le_bytes(key_service::random());
+    AccountId::from_number(DRAWN_IDS.start + drawn % (DRAWN_IDS.end - DRAWN_IDS.start))
+}
+
+/// The URI in a client certificate of the account's root; `operator issue-root` issues one.
+fn root_uri(account: AccountId, view: &View<'_>) -> String {
+    net::ClientIdentity::tenant_root(view.barrier.cluster(), account).uri().to_owned()
+}
+
+fn described(account: &Account) -> AccountDescription {
+    let (status, window_ends) = match account.state {
+        AccountState::Open => ("OPEN", None),
+        AccountState::Closed { ends } => ("CLOSED", Some(ends)),
+        AccountState::Purging => ("PURGING", None),
+        AccountState::Purged => ("PURGED", None),
+    };
+    AccountDescription {
+        id: account.id,
+        name: account.name.as_ref().to_owned(),
+        status,
+        created: account.created,
+        window_ends,
+    }
+}

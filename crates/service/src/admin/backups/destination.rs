@@ -1,0 +1,106 @@
+//! The place of a schedule, as this node reaches it.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use ::backups::{Bucket, Credentials, Place, PlaceError, Store};
+use consensus::Replica;
+use serde::Deserialize;
+use state::BackupTerms;
+use types::{SecretArn, StagingLabel, limits};
+use zeroize::Zeroizing;
+
+use super::{BackupState, store};
+use crate::pipeline::Door;
+use crate::pipeline::caller::Caller;
+use crate::pipeline::vault::SecretValue;
+use crate::secrets;
+
+/// The access key for a store in a secret, by any of the names that AWS's tools give its parts.
+#[derive(Deserialize)]
+struct AccessKey {
+    #[serde(alias = "AccessKeyId", alias = "accessKeyId", alias = "aws_access_key_id")]
+    access_key_id: String,
+    #[serde(alias = "SecretAccessKey", alias = "secretAccessKey", alias = "aws_secret_access_key")]
+    secret_access_key: String,
+    #[serde(default, alias = "SessionToken", alias = "sessionToken", alias = "aws_session_token")]
+    session_token: Option<String>,
+}
+
+/// The place that the terms name.
+///
+/// # Errors
+/// The reason why it cannot be used, which quotes nothing of the credentials.
+pub(super) async fn of(door: &Door<Replica>, terms: &BackupTerms) -> Result<Place, String> {
+    if !Place::is_bucket(&terms.to) {
+        return Ok(Place::Directory(terms.to.as_ref().into()));
+    }
+    let credentials = match &terms.credentials {
+        Some(secret) => Some(credentials(door, secret).await?),
+        None => None,
+    };
+    let reach = door.extension::<BackupState>().reach.get().cloned().ok_or("the node is starting")?;
+    let nodes = reach.nodes().await;
+    let may_reach = Arc::new(move |host: &str, address| reach.allows(host, address, &nodes, true));
+    // A proxy belongs to the network of each node, so it is not part of the replicated schedule.
+    let store = Store { proxies: net::Proxies::from_env(), ..store(terms) };
+    let bucket = Bucket::new(&terms.to, &store, credentials, may_reach);
+    bucket.map(|bucket| Place::Bucket(Arc::new(bucket))).map_err(|error| error.with_causes())
+}
+
+/// Returns the reason why a listing of the place may miss backups that survive as old object versions.
+pub(super) async fn unlisted_versions(place: &Place) -> Result<Option<&'static str>, PlaceError> {
+    match place {
+        Place::Bucket(bucket) => bucket.unlisted_versions().await,
+        Place::Directory(_) => Ok(None),
+    }
+}
+
+/// Reads the credentials in the name of the cluster. Their owner had the schedule's author use them.
+async fn credentials(door: &Door<Replica>, arn: &SecretArn) -> Result<Credentials, String> {
+    let published = door.replicated.read_barrier(Instant::now() + limits::REQUEST_DEADLINE).await;
+    let published = published.map_err(|error| error.to_string())?;
+    let gone = || format!("the secret {arn} with the credentials is gone, or scheduled for deletion");
+    let secret = published.state.secret_by_arn(arn).filter(|secret| !secret.is_scheduled_for_deletion());
+    let secret = secret.ok_or_else(gone)?;
+    let caller = Caller::cluster(secret.namespace.region.clone());
+    let view = door.own_view(&caller, published.clone(), secret.namespace.clone());
+    let value = match secret.holder(&StagingLabel::Current) {
+        Some(current) => secrets::value_of(secret, current, &view).map_err(|error| error.to_string())?,
+        None => None,
+    };
+    let Some(SecretValue::String(value) | SecretValue::Binary(value)) = value else {
+        return Err(format!("the secret {arn} with the credentials has no value"));
+    };
+    access_key(value.expose_secret()).ok_or_else(|| {
+        format!("the secret {arn} is no access key: it is JSON with access_key_id and secret_access_key")
+    })
+}
+
+fn access_key(json: &[u8]) -> Option<Credentials> {
+    let AccessKey { access_key_id, secret_access_key, session_token } = serde_json::from_slice(json).ok()?;
+    Some(Credentials {
+        access_key_id,
+        secret_access_key: Zeroizing::new(secret_access_key),
+        session_token: session_token.map(Zeroizing::new),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_access_key_is_taken_as_awss_tools_write_it() {
+        for json in [
+            r#"{"access_key_id": "AKIA", "secret_access_key": "s"}"#,
+            r#"{"AccessKeyId": "AKIA", "SecretAccessKey": "s", "Status": "Active"}"#,
+            r#"{"aws_access_key_id": "AKIA", "aws_secret_access_key": "s"}"#,
+        ] {
+            let key = access_key(json.as_bytes()).unwrap();
+            assert_eq!((&*key.access_key_id, &**key.secret_access_key), ("AKIA", "s"));
+            assert!(key.session_token.is_none());
+        }
+        assert!(access_key(b"AKIA").is_none() && access_key(b"{}").is_none());
+    }
+}

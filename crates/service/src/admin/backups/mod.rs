@@ -1,0 +1,503 @@
+//! Backups of the cluster: `conclave:*` actions like the rest of administration, and the schedule by which the cluster
+//! makes them itself.
+//!
+//! ```text
+//! CreateBackup      a stream of pieces, for whoever may take everything away, encrypted
+//! scheduler         the leader's loop: make one, read it back, let old ones go, note it in the state
+//!  |- audit_export  the incremental copy of the audit trail
+//!  |- schedule      the moments at which backups are wanted
+//!  `- destination   the directory or the bucket, with the credentials of a secret
+//! recover           one secret of a backup, as a new version
+//! ```
+
+mod audit_export;
+mod destination;
+mod incremental;
+pub(crate) mod recover;
+mod schedule;
+mod scheduler;
+
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use ::backups::{AddressingStyle, Bucket, Found, Place, Problem, Store};
+use api::backups::{
+    BackupScheduleInput, DescribeBackupsInput, ListBackupsInput, RemoveBackupScheduleInput, RewrapBackupInput,
+    SetBackupScheduleInput,
+};
+use api::{Entries, Value, answers};
+use bytes::Bytes;
+use futures_util::StreamExt;
+use futures_util::future::try_join;
+use futures_util::stream::BoxStream;
+use state::{
+    Applied, BackupProgress, BackupSchedule, BackupTerms, Command, KeptBackups, MadeBackup, SetBackupSchedule, State,
+};
+use storage::backup::BackupReader;
+use tasks::{FairPool, PoolLimits};
+use types::{ApiError, ErrorCode, Namespace, Principal, Timestamp, limits};
+
+pub use self::recover::RecoverSecretOutput;
+use self::schedule::{Times, is_overdue};
+use super::cluster::OfCluster;
+use super::use_case::{Administration, in_no_cluster};
+use crate::pipeline::audit::{OpenRecord, administration};
+use crate::pipeline::authorize::{Action, Authorized, authorize};
+use crate::pipeline::caller::Caller;
+use crate::pipeline::egress::{Destinations, Reach};
+use crate::pipeline::macros::{no_resource, use_case};
+use crate::pipeline::resource_id::SecretTarget;
+use crate::pipeline::{Plan, Read, UseCase, View, Write, deadline};
+use crate::rotation::rotators::may_read;
+use crate::service::Service;
+
+/// Bounds of the time between two backups.
+const EVERY_SECONDS: std::ops::RangeInclusive<u64> = 60..=30 * 24 * 60 * 60;
+/// Bounds of the time for which backups are kept.
+const KEEP_SECONDS: std::ops::RangeInclusive<u64> = 60 * 60..=10 * 365 * 24 * 60 * 60;
+/// Characters of a directory, an address or a URL.
+const PLACE_CHARS: usize = 1_024;
+/// Bytes of the authorities of a store.
+const AUTHORITIES_BYTES: usize = 64 << 10;
+const NOT_READABLE: &str = "This is not the beginning of a backup";
+
+/// A backup on its way to a client.
+pub struct BackupPieces {
+    /// Number of the secrets in it.
+    pub secrets: u64,
+    /// The pieces. The backup is whole if they end without an error.
+    pub pieces: BoxStream<'static, Result<Bytes, ApiError>>,
+}
+
+impl std::fmt::Debug for BackupPieces {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "BackupPieces({} secrets)", self.secrets)
+    }
+}
+
+/// Concurrent searches of backups: one for each principal, since a search reads as fast as it can.
+const BACKUP_SEARCHES: PoolLimits = PoolLimits { capacity: 2, share_percent: 50, waiters: 0 };
+
+/// The runtime state of backups.
+pub(crate) struct BackupState {
+    /// The stores that scheduled backups may go to, once the node makes them.
+    reach: OnceLock<Arc<Reach>>,
+    /// Keyed by principal, because only one account may read backups.
+    pub(crate) searches: FairPool<Option<String>>,
+}
+
+impl Default for BackupState {
+    fn default() -> Self {
+        Self { reach: OnceLock::new(), searches: FairPool::new(BACKUP_SEARCHES) }
+    }
+}
+
+impl Service {
+    /// Begins a backup that has everything acknowledged before this call.
+    ///
+    /// # Errors
+    /// Errors of authentication and authorization; ServiceUnavailable without a quorum, and while others are made.
+    pub async fn create_backup(&self, caller: Caller) -> Result<BackupPieces, ApiError> {
+        let mut record = self.door.open_record(Action::CreateBackup, &caller).for_administration();
+        let begun = self.begin_backup(&caller, &mut record).await;
+        record.end(begun).await
+    }
+
+    async fn begin_backup(&self, caller: &Caller, record: &mut OpenRecord<'_>) -> Result<BackupPieces, ApiError> {
+        let replica = self.replica();
+        if replica.members().is_empty() {
+            return Err(in_no_cluster(replica.id()));
+        }
+        let _turn = self.door.enter(caller)?;
+        let view = self.door.view_past_barrier(caller, record).await?;
+        authorize(&view, Action::CreateBackup, &OfCluster, &mut record.decision)?;
+        let failed = |error: consensus::BackupFailed| ApiError::new(ErrorCode::ServiceUnavailable, error.to_string());
+        let backup = Box::pin(replica.backup(consensus::Series::default(), deadline(caller))).await.map_err(failed)?;
+        administration(Action::CreateBackup, &view, "everything, encrypted");
+        let secrets = backup.secrets();
+        Ok(BackupPieces { secrets, pieces: backup.into_pieces().map(move |piece| piece.map_err(failed)).boxed() })
+    }
+
+    /// Has this node make the scheduled backups whenever it leads, for as long as the service is there. `ports` are
+    /// those of the node that are not in its membership.
+    pub fn keep_backups(&self, ports: Vec<u16>) {
+        self.door.extension::<BackupState>().reach.get_or_init(|| Arc::new(self.reach(Destinations::default(), ports)));
+        tasks::spawn(scheduler::run(Arc::downgrade(&self.door)));
+    }
+
+    /// The scheduled backups, as this node's state has them.
+    pub fn backup_status(&self) -> Option<BackupStatus> {
+        status(&self.replica().local_state().state, self.door.clock.now())
+    }
+}
+
+/// The scheduled backups.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct BackupStatus {
+    /// The last one that was made and read back.
+    pub last: Option<MadeBackup>,
+    /// The reason why the last attempt has failed, if it has.
+    pub failure: Option<Arc<str>>,
+    /// True if two backups that were due are missing.
+    pub overdue: bool,
+    /// Number of those that are kept.
+    pub kept: u64,
+}
+
+/// The status of the schedule in a state; `None` without one.
+pub(crate) fn status(state: &State, now: Timestamp) -> Option<BackupStatus> {
+    let (schedule, progress) = (state.backup_schedule()?, state.backup_progress());
+    Some(BackupStatus {
+        last: progress.and_then(|progress| progress.last.clone()),
+        failure: progress.and_then(|progress| Some(progress.failure.as_ref()?.reason.clone())),
+        overdue: is_overdue(schedule, progress.map(Arc::as_ref), now),
+        kept: kept_backups(progress.map(Arc::as_ref)),
+    })
+}
+
+/// Number of the backups that are kept.
+pub(crate) fn kept_backups(progress: Option<&BackupProgress>) -> u64 {
+    progress.map_or(0, |progress| progress.kept.iter().map(|kept| kept.count).sum())
+}
+
+/// DescribeBackups' answer.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DescribeBackupsOutput {
+    /// The schedule.
+    pub schedule: Option<Arc<BackupSchedule>>,
+    /// The last backup, and the last failure.
+    pub status: Option<BackupStatus>,
+    /// The backups that are kept, by what opens them.
+    pub kept: Vec<KeptBackups>,
+}
+
+/// ListBackups' answer.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ListBackupsOutput {
+    /// The backups of this cluster, in the order of its history.
+    pub backups: Vec<Found>,
+    /// Unreadable files, which may be backups of this cluster.
+    pub problems: Vec<Problem>,
+    /// The reason why old object versions in the bucket may hold further backups.
+    pub unlisted_versions: Option<&'static str>,
+}
+
+/// RewrapBackup's answer.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RewrapBackupOutput {
+    /// The keyring of the cluster, with its own wraps.
+    pub keyring: Vec<u8>,
+}
+
+/// Terms, backups and files, as answers have them.
+struct Terms<'a>(&'a BackupTerms);
+struct Made<'a>(&'a MadeBackup);
+struct Listed<'a>(Result<&'a Found, &'a Problem>);
+pub(crate) struct Kept<'a>(pub(crate) &'a KeptBackups);
+
+answers! {
+    DescribeBackupsOutput: |told| {
+        "Schedule": told.schedule.as_ref().map(|schedule| Terms(&schedule.terms)),
+        "Status": told.status,
+        "Kept": Entries(&told.kept, |kept, to| to(Value::Object(&Kept(kept)))),
+    }
+    Terms<'_>: |terms| {
+        "Place": terms.0.to,
+        "EndpointUrl": terms.0.endpoint,
+        "Region": terms.0.region,
+        "CertificateAuthorities": terms.0.authorities,
+        "CredentialsSecret": terms.0.credentials,
+        "Full": terms.0.full,
+        "EverySeconds": terms.0.every_seconds,
+        "KeepSeconds": terms.0.keep_seconds,
+        "VirtualHosted": terms.0.virtual_hosted,
+    }
+    BackupStatus: |status| {
+        "Last": status.last.as_ref().map(Made),
+        "Failure": status.failure,
+        "Overdue": status.overdue,
+    }
+    Made<'_>: |made| {
+        "Name": made.0.name,
+        "Index": made.0.index,
+        "AtMs": made.0.at.as_millis(),
+        "Secrets": made.0.secrets,
+        "Bytes": made.0.bytes,
+    }
+    Kept<'_>: |kept| {
+        "Count": kept.0.count,
+        "OpensWith": kept.0.opens_with,
+    }
+    ListBackupsOutput: |listed| {
+        "Backups": listed.backups.iter().map(Ok).chain(listed.problems.iter().map(Err)).map(Listed).collect::<Vec<_>>(),
+        "UnlistedVersions": listed.unlisted_versions,
+    }
+    Listed<'_>: |listed| {
+        "Name": listed.0.map_or_else(|problem| &problem.file, |found| &found.file).display().to_string(),
+        "Bytes": listed.0.map_or(0, |found| found.bytes),
+        "AtMs": listed.0.map_or(0, |found| found.at.as_millis()),
+        "Whole": listed.0.is_ok_and(|found| found.is_whole),
+        "LogIndex": listed.0.ok().map(|found| found.name.index),
+        "Error": listed.0.err().map(|problem| problem.error.as_str()),
+    }
+    RewrapBackupOutput: |given| {
+        "Keyring": given.keyring,
+    }
+}
+
+use_case! {
+    /// Shows the schedule.
+    DescribeBackups(DescribeBackupsInput => OfCluster) -> DescribeBackupsOutput = |_, _| Ok(OfCluster);
+}
+
+impl Read for DescribeBackups {
+    async fn act(_: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+        Ok(DescribeBackupsOutput {
+            schedule: view.state().backup_schedule().cloned(),
+            status: status(view.state(), view.now),
+            kept: view.state().backup_progress().map(|progress| progress.kept.clone()).unwrap_or_default(),
+        })
+    }
+}
+
+use_case! {
+    /// Lists the backups where the schedule puts them.
+    ListBackups(ListBackupsInput => OfCluster) -> ListBackupsOutput = |_, _| Ok(OfCluster), action = DescribeBackups;
+}
+
+impl Administration for ListBackups {
+    async fn perform(
+        _: Authorized<'_, OfCluster>,
+        service: &Service,
+        _: &Principal,
+    ) -> Result<ListBackupsOutput, ApiError> {
+        let failed = |why: String| ApiError::new(ErrorCode::InvalidRequest, why);
+        let schedule = service.replica().local_state().state.backup_schedule().cloned();
+        let schedule = schedule.ok_or_else(|| failed("There is no schedule of backups.".to_owned()))?;
+        let place = destination::of(&service.door, &schedule.terms).await.map_err(failed)?;
+        let listed = try_join(place.list_of(service.replica().cluster()), destination::unlisted_versions(&place));
+        let listed = tokio::time::timeout(limits::REQUEST_DEADLINE, Box::pin(listed)).await;
+        let slow = format!("Listing the backups in {} timed out.", schedule.terms.to);
+        let listed = listed.map_err(|_| ApiError::new(ErrorCode::ServiceUnavailable, slow))?;
+        let (listing, unlisted_versions) = listed.map_err(|error| failed(error.with_causes()))?;
+        Ok(ListBackupsOutput { backups: listing.backups, problems: listing.problems, unlisted_versions })
+    }
+}
+
+/// RewrapBackup, parsed.
+#[derive(Debug)]
+pub(crate) struct RewrapBackupRequest {
+    front: Vec<u8>,
+}
+
+use_case! {
+    /// Gives the keyring for a backup of the cluster.
+    RewrapBackup(RewrapBackupInput => RewrapBackupRequest) -> RewrapBackupOutput
+        = |input, _| Ok(RewrapBackupRequest { front: input.front.unwrap_or_default() });
+}
+
+impl Administration for RewrapBackup {
+    fn subject(_: &RewrapBackupRequest) -> Option<String> {
+        Some("the keyring, for a backup".to_owned())
+    }
+
+    async fn perform(
+        request: Authorized<'_, RewrapBackupRequest>,
+        service: &Service,
+        _: &Principal,
+    ) -> Result<RewrapBackupOutput, ApiError> {
+        let refused = |why: String| ApiError::new(ErrorCode::InvalidRequest, why);
+        let backup = BackupReader::begin(&request.front[..]);
+        let backup = backup.map_err(|error| refused(format!("{NOT_READABLE}: {error}.")))?;
+        // Another keyring of the same cluster could have other terms under the same numbers.
+        let sealed = backup.must_be_sealed_by(service.door.barrier());
+        sealed.map_err(|_| {
+            refused("This cluster has not sealed the backup, or has retired its barrier term.".to_owned())
+        })?;
+        let (replica, header) = (service.replica().clone(), backup.header().clone());
+        let keyring = tasks::blocking(move || replica.keyring()).await;
+        let keyring = keyring.ok().and_then(Result::ok).ok_or(ErrorCode::InternalService)?;
+        header.must_take(&keyring).map_err(|error| refused(format!("{error}.")))?;
+        Ok(RewrapBackupOutput { keyring: keyring.encode() })
+    }
+}
+
+/// SetBackupSchedule, parsed.
+#[derive(Debug)]
+pub(crate) struct SetBackupScheduleRequest {
+    /// Without the credentials.
+    terms: BackupTerms,
+    credentials: Option<SecretTarget>,
+}
+
+no_resource!(RewrapBackupRequest, SetBackupScheduleRequest);
+
+use_case! {
+    /// Has the cluster make backups by itself.
+    PutBackupSchedule(SetBackupScheduleInput => SetBackupScheduleRequest) -> () = parse_put_backup_schedule,
+        action = SetBackupSchedule;
+}
+
+fn parse_put_backup_schedule(
+    input: SetBackupScheduleInput,
+    namespace: &Namespace,
+) -> Result<SetBackupScheduleRequest, ApiError> {
+    let mut input = input.schedule.unwrap_or_default();
+    let credentials =
+        input.credentials_secret.take().map(|id| crate::pipeline::resource_id::secret_target(Some(id), namespace));
+    Ok(SetBackupScheduleRequest { terms: terms(input)?, credentials: credentials.transpose()? })
+}
+
+impl Write for PutBackupSchedule {
+    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        let mut terms = request.terms.clone();
+        if terms.extended_cron && Times::of(&terms).is_ok_and(|times| times.next_full(view.now).is_none()) {
+            return Err(ApiError::validation("full: the expression matches no time in the future"));
+        }
+        if let Some(secret) = &request.credentials {
+            // The cluster will read it for a caller that could not know the value otherwise.
+            may_read(secret, view)?;
+            terms.credentials = Some(view.live_secret(secret)?.arn.clone());
+        }
+        Ok(Plan::Propose(Command::SetBackupSchedule(SetBackupSchedule { terms: Some(terms) })))
+    }
+
+    fn output(applied: Applied, request: &Self::Request, view: &View<'_>) -> Option<Self::Output> {
+        administration(Self::ACTION, view, &request.terms.to);
+        (applied == Applied::BootNoted).then_some(())
+    }
+}
+
+use_case! {
+    /// Ends the schedule.
+    RemoveBackupSchedule(RemoveBackupScheduleInput => OfCluster) -> () = |_, _| Ok(OfCluster);
+}
+
+impl Write for RemoveBackupSchedule {
+    fn plan(_: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        Ok(match view.state().backup_schedule() {
+            Some(_) => Plan::Propose(Command::SetBackupSchedule(SetBackupSchedule { terms: None })),
+            None => Plan::Answer(()),
+        })
+    }
+
+    fn output(applied: Applied, _: &Self::Request, view: &View<'_>) -> Option<Self::Output> {
+        administration(Self::ACTION, view, "no more backups by schedule");
+        (applied == Applied::BootNoted).then_some(())
+    }
+}
+
+/// The terms of a schedule, without its credentials.
+fn terms(input: BackupScheduleInput) -> Result<BackupTerms, ApiError> {
+    let given = |text: Option<String>| text.filter(|text| !text.is_empty()).map(Arc::<str>::from);
+    let number = |number: Option<i64>| number.and_then(|number| u64::try_from(number).ok()).unwrap_or_default();
+    let mut terms = BackupTerms {
+        to: input.place.unwrap_or_default().into(),
+        endpoint: given(input.endpoint_url),
+        region: given(input.region),
+        virtual_hosted: input.virtual_hosted.unwrap_or_default(),
+        authorities: given(input.certificate_authorities),
+        credentials: None,
+        full: given(input.full),
+        every_seconds: input.every_seconds.map(|every| number(Some(every))),
+        keep_seconds: number(input.keep_seconds),
+        extended_cron: false,
+    };
+    let refused = |why: &str| Err(ApiError::validation(why));
+    let texts = [Some(&terms.to), terms.endpoint.as_ref(), terms.region.as_ref(), terms.full.as_ref()];
+    if texts.into_iter().flatten().any(|text| text.chars().count() > PLACE_CHARS) {
+        return refused("schedule: a text is too long");
+    }
+    let times = Times::of(&terms).map_err(|invalid| ApiError::validation(format!("full: {invalid}")))?;
+    terms.extended_cron = times.has_extended_cron();
+    if times.is_never() {
+        return refused("schedule: it has no times; give full, every_seconds or both");
+    }
+    if terms.every_seconds.is_some_and(|every| !EVERY_SECONDS.contains(&every)) {
+        return refused("every_seconds: the time between two backups is a minute to 30 days");
+    }
+    if !KEEP_SECONDS.contains(&terms.keep_seconds) {
+        return refused("keep_seconds: backups are kept for an hour to 10 years");
+    }
+    check_place(&terms)?;
+    Ok(terms)
+}
+
+fn check_place(terms: &BackupTerms) -> Result<(), ApiError> {
+    if !Place::is_bucket(&terms.to) {
+        if terms.virtual_hosted {
+            return Err(ApiError::validation("virtual_hosted: it applies only to s3://bucket/prefix"));
+        }
+        let is_whole = terms.to.starts_with('/') && terms.endpoint.is_none() && terms.authorities.is_none();
+        let why = "place: it is the whole path of a directory on the nodes, or s3://bucket/prefix";
+        return if is_whole { Ok(()) } else { Err(ApiError::validation(why)) };
+    }
+    if let Some(authorities) = &terms.authorities {
+        let is_usable = authorities.len() <= AUTHORITIES_BYTES && net::tls::client_config(authorities, None).is_ok();
+        if !is_usable {
+            return Err(ApiError::validation("certificate_authorities: they are certificates in PEM"));
+        }
+    }
+    let place = Bucket::new(&terms.to, &store(terms), None, Arc::new(|_, _| false));
+    place.map(drop).map_err(|error| ApiError::validation(format!("place: {error}")))
+}
+
+/// The server of a schedule's bucket.
+fn store(terms: &BackupTerms) -> Store {
+    let text = |text: &Option<Arc<str>>| text.as_ref().map(|text| text.as_ref().to_owned());
+    Store {
+        endpoint: text(&terms.endpoint),
+        region: text(&terms.region),
+        authorities: text(&terms.authorities),
+        addressing_style: if terms.virtual_hosted { AddressingStyle::Virtual } else { AddressingStyle::Path },
+        ..Store::default()
+    }
+}
+
+/// The time for which backups of a schedule are kept.
+const fn keep(terms: &BackupTerms) -> Duration {
+    Duration::from_secs(terms.keep_seconds)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn input(place: &str) -> BackupScheduleInput {
+        BackupScheduleInput {
+            place: Some(place.to_owned()),
+            every_seconds: Some(300),
+            keep_seconds: Some(86_400),
+            ..BackupScheduleInput::default()
+        }
+    }
+
+    #[test]
+    fn a_schedule_has_a_place_and_times() {
+        let text = |text: &str| Some(text.to_owned());
+        let taken =
+            terms(BackupScheduleInput { full: text("cron(0 2 * * ? *)"), ..input("s3://backup/prod") }).unwrap();
+        assert_eq!((&*taken.to, taken.every_seconds, taken.full.is_some()), ("s3://backup/prod", Some(300), true));
+        assert!(!taken.extended_cron);
+        for expression in ["cron(30 2 * * ? *)", "cron(0 2,14 * * ? *)", "cron(0 */6 * * ? *)", "0 2 * * *"] {
+            assert!(terms(BackupScheduleInput { full: text(expression), ..input("/backup") }).unwrap().extended_cron);
+        }
+        terms(input("/backup")).unwrap();
+        for (refused, why) in [
+            (input("backup"), "place"),
+            (input(""), "place"),
+            (input("s3://"), "place"),
+            (BackupScheduleInput { endpoint_url: text("ftp://store"), ..input("s3://backup") }, "place"),
+            (BackupScheduleInput { endpoint_url: text("https://store"), ..input("/backup") }, "place"),
+            (BackupScheduleInput { certificate_authorities: text("none"), ..input("s3://b") }, "certificate"),
+            (BackupScheduleInput { every_seconds: None, ..input("/backup") }, "no times"),
+            (BackupScheduleInput { every_seconds: Some(1), ..input("/backup") }, "every_seconds"),
+            (BackupScheduleInput { keep_seconds: Some(-1), ..input("/backup") }, "keep_seconds"),
+            (BackupScheduleInput { full: text("cron(* * * * * *)"), ..input("/backup") }, "full"),
+        ] {
+            let error = terms(refused).unwrap_err();
+            assert_eq!(error.code, ErrorCode::Validation);
+            assert!(error.message.contains(why), "{error}");
+        }
+    }
+}

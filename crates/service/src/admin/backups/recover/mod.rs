@@ -1,0 +1,285 @@
+//! RecoverSecret: the value that a secret had in a scheduled backup becomes a new version.
+//!
+//! This node reads the backup until the secret has come, which may take minutes. The value is written as if its caller
+//! had brought it, with the rights of the caller.
+//!
+//! The request is authorized against the secret in the backup (`plan`), and the value is stored only under the tags,
+//! key and policy of that secret (`protection`, `writes`).
+
+pub(crate) mod plan;
+mod protection;
+mod retarget;
+mod writes;
+
+use std::io::Read;
+use std::ops::ControlFlow;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use ::backups::{Found, Listing, Meter, OpenBackup, PlaceError};
+use api::answers;
+use api::backups::RecoverSecretInput;
+use key_service::Barrier;
+use state::{BackupTerms, Document, Record, RecordKind, Secret, Version};
+use storage::backup::{BackupError, BackupReader};
+use types::{
+    ApiError, ErrorCode, KeyId, Namespace, SecretArn, SecretId, SecretName, StagingLabel, Timestamp, VersionId,
+};
+
+use self::plan::{RecoverRequest, may_read_backups, plan};
+use self::writes::{Recovery, Stored};
+use super::{BackupState, destination};
+use crate::pipeline::audit::{OpenRecord, Shown};
+use crate::pipeline::authorize::Action;
+use crate::pipeline::budget::Work;
+use crate::pipeline::caller::{Answer, Caller};
+use crate::pipeline::deadline;
+use crate::pipeline::request_id::new_uuid;
+use crate::service::Service;
+
+/// Longest time of a search.
+const SEARCH_TIME: Duration = Duration::from_secs(10 * 60);
+
+/// RecoverSecret's answer.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RecoverSecretOutput {
+    /// ARN of the secret that has the value now.
+    pub arn: SecretArn,
+    /// Name of the secret.
+    pub name: SecretName,
+    /// The new version.
+    pub version_id: Option<VersionId>,
+    /// Name of the backup.
+    pub backup: String,
+    /// Time when the backup was begun.
+    pub backup_at: Timestamp,
+    /// True if the secret has got the resource policy of the one that was recovered.
+    pub policy_restored: bool,
+}
+
+answers! {
+    RecoverSecretOutput: |recovered| {
+        "Arn": recovered.arn,
+        "Name": recovered.name,
+        "VersionId": recovered.version_id,
+        "Backup": recovered.backup,
+        "BackupAtMs": recovered.backup_at.as_millis(),
+        "PolicyRestored": recovered.policy_restored,
+    }
+}
+
+/// The search that a caller may ask for.
+struct Search {
+    request: RecoverRequest,
+    namespace: Namespace,
+    at: Timestamp,
+    terms: BackupTerms,
+}
+
+/// The result of a search in a backup.
+pub(crate) struct Seen {
+    /// Time when the backup was begun.
+    pub(crate) at: Timestamp,
+    pub(crate) secret: Option<Arc<Secret>>,
+    /// The version with the label AWSCURRENT.
+    pub(crate) current: Option<Arc<Version>>,
+    pub(crate) policy: Option<Document>,
+}
+
+impl Service {
+    /// Gives a secret the value that it had at a time, or makes a secret with it.
+    pub(crate) async fn recover_secret(
+        &self,
+        caller: &Caller,
+        input: RecoverSecretInput,
+    ) -> Result<Answer<RecoverSecretOutput>, ApiError> {
+        let mut record = self.door.open_record(Action::ReadBackup, caller);
+        let read = Box::pin(self.read_backup(caller, input, &mut record)).await;
+        let (recovery, backup, backup_at) = record.end(read).await?;
+        let Stored { arn, name, version_id, policy_restored, applied_index } =
+            Box::pin(recovery.store(&self.door, &caller.arriving_now())).await?;
+        let output = RecoverSecretOutput { arn, name, version_id, backup, backup_at, policy_restored };
+        Ok(Answer { output, applied_index, age: None })
+    }
+
+    async fn read_backup(
+        &self,
+        caller: &Caller,
+        mut input: RecoverSecretInput,
+        record: &mut OpenRecord<'_>,
+    ) -> Result<(Recovery, String, Timestamp), ApiError> {
+        let search = self.admit(caller, &mut input, record).await?;
+        let found = tokio::time::timeout(SEARCH_TIME, Box::pin(self.search(&search, record.principal.as_ref()))).await;
+        let (backup, seen) = found.map_err(|_| refused("The place of the backups is too slow.".to_owned()))??;
+
+        // The search may have taken the time of the request, and rights may have ended meanwhile.
+        let caller = caller.arriving_now();
+        let _turn = self.door.enter(&caller)?;
+        record.work = Work::until(deadline(&caller));
+        let view = self.door.view_past_barrier(&caller, record).await?;
+        let at = seen.at;
+        let recovery = plan(search.request, (&backup, seen), &view, &mut record.decision)?;
+        Ok((recovery, backup, at))
+    }
+
+    /// Lets a caller in that may read backups.
+    async fn admit(
+        &self,
+        caller: &Caller,
+        input: &mut RecoverSecretInput,
+        record: &mut OpenRecord<'_>,
+    ) -> Result<Search, ApiError> {
+        let _turn = self.door.enter(caller)?;
+        record.must_be_recordable()?;
+        let view = self.door.view_past_barrier(caller, record).await?;
+        input.show(record);
+        let request = parse(input, &view.namespace)?;
+        may_read_backups(&request, &view, &mut record.decision)?;
+        let at = input.at_ms.and_then(|at| u64::try_from(at).ok()).map(Timestamp::from_millis);
+        let at = at.ok_or_else(|| ApiError::validation("at_ms: it is the time whose value is wanted"))?;
+        let schedule = view.state().backup_schedule().ok_or_else(|| refused(NO_SCHEDULE.to_owned()))?;
+        Ok(Search { request, namespace: view.namespace.clone(), at, terms: schedule.terms.clone() })
+    }
+
+    /// Finds the secret in the last backup before the time.
+    async fn search(&self, search: &Search, principal: Option<&types::Principal>) -> Result<(String, Seen), ApiError> {
+        let failed = |error: PlaceError| refused(format!("The backup cannot be read: {}.", error.with_causes()));
+        let turn =
+            self.door.extension::<BackupState>().searches.try_acquire(principal.map(crate::secrets::watch::share), 1);
+        let turn = turn.map_err(|_| ApiError::new(ErrorCode::ServiceUnavailable, BUSY))?;
+        let place = destination::of(&self.door, &search.terms).await.map_err(refused)?;
+        let listing = place.list_of(self.replica().cluster()).await.map_err(failed)?;
+        let found = choose(&listing, search.at)?;
+        let backup = found.file.display().to_string();
+        let failed = |error: PlaceError| refused(format!("Cannot read {backup}: {}.", error.with_causes()));
+        let file = place.open(&found.file, &Meter::default()).await.map_err(failed)?;
+
+        let (barrier, caller_waits) = (self.door.shared_barrier(), Arc::new(()));
+        let (waits, namespace, id) =
+            (Arc::downgrade(&caller_waits), search.namespace.clone(), search.request.secret.id.clone());
+        let found = tasks::blocking(move || {
+            let _turn = turn;
+            find_named(file, &barrier, &namespace, &id, &waits)
+        });
+        let found = found.await;
+        drop(caller_waits);
+        match found.map_err(|_| ErrorCode::InternalService)? {
+            Ok(seen) => Ok((backup, seen)),
+            Err(BackupError::Proof(_)) => {
+                let why = format!("The cluster has retired the barrier term of {backup}.");
+                Err(refused(format!("{why} `conclave restore FILE --as-new-cluster` opens it.")))
+            }
+            Err(error) => Err(failed(error.into())),
+        }
+    }
+}
+
+const NO_SCHEDULE: &str = "There is no schedule of backups, so the cluster knows no place to look at.";
+const BUSY: &str = "This node searches another backup.";
+
+/// Returns the last backup that began at or before `at`. Falling back to an older one would silently return another
+/// value, so unreadable and truncated files are errors.
+fn choose(listing: &Listing, at: Timestamp) -> Result<&Found, ApiError> {
+    if let Some(problems) = listing.problem_summary() {
+        return Err(refused(format!(
+            "Cannot choose a backup while files are unreadable. Fix or move them: {problems}."
+        )));
+    }
+    match listing.backups.iter().rfind(|found| found.at <= at) {
+        Some(found) if found.is_whole => Ok(found),
+        Some(found) => Err(refused(format!("{} is truncated. Choose another time.", found.file.display()))),
+        None => Err(refused("There is no backup from before that time.".to_owned())),
+    }
+}
+
+fn parse(input: &mut RecoverSecretInput, namespace: &Namespace) -> Result<RecoverRequest, ApiError> {
+    let secret = crate::pipeline::resource_id::secret_target(input.secret_id.take(), namespace)?;
+    let new_name = input.new_name.as_deref().map(SecretName::parse).transpose();
+    let new_name = new_name.map_err(|error| ApiError::validation(format!("new_name: {error}")))?;
+    let token = input.client_request_token.take().filter(|token| !token.is_empty());
+    Ok(RecoverRequest { secret, new_name, token: token.unwrap_or_else(|| KeyId(new_uuid()).to_string()) })
+}
+
+fn refused(why: String) -> ApiError {
+    ApiError::new(ErrorCode::InvalidRequest, why)
+}
+
+/// Looks through a backup for a secret.
+fn find_named(
+    backup: OpenBackup,
+    barrier: &Arc<Barrier>,
+    namespace: &Namespace,
+    id: &SecretId,
+    waits: &Weak<()>,
+) -> Result<Seen, BackupError> {
+    find(backup, barrier, |secret| secret.namespace == *namespace && is_named(secret, id), waits)
+}
+
+fn is_named(secret: &Secret, id: &SecretId) -> bool {
+    match id {
+        SecretId::Name(name) => secret.name == *name,
+        SecretId::Arn(arn) => secret.arn == *arn,
+        SecretId::Nowhere => false,
+    }
+}
+
+/// Looks for a secret until its policy has been passed, or its caller waits no more.
+pub(crate) fn find(
+    backup: BackupReader<impl Read>,
+    barrier: &Arc<Barrier>,
+    is_wanted: impl Fn(&Secret) -> bool,
+    waits: &Weak<()>,
+) -> Result<Seen, BackupError> {
+    let mut seen = Seen { at: backup.header().at, secret: None, current: None, policy: None };
+    // Records come in the order of their kinds: all secrets, then all versions, and later all policies.
+    backup.visit(barrier, |key, record| {
+        let last_kind = if seen.secret.is_some() { RecordKind::ResourcePolicy } else { RecordKind::Secret };
+        if waits.strong_count() == 0 || key.kind > last_kind {
+            return ControlFlow::Break(());
+        }
+        let owner = seen.secret.as_ref().filter(|secret| secret.uid.0 == key.id);
+        match record {
+            Record::Secret(record) if seen.secret.is_none() && is_wanted(&record.secret) => {
+                seen.secret = Some(record.secret);
+            }
+            Record::Version(version)
+                if owner.is_some_and(|secret| secret.holder(&StagingLabel::Current) == Some(&version.id)) =>
+            {
+                seen.current = Some(version);
+            }
+            Record::ResourcePolicy(policy) if owner.is_some() => seen.policy.clone_from(&policy.document),
+            _ => {}
+        }
+        ControlFlow::Continue(())
+    })?;
+    Ok(seen)
+}
+
+#[cfg(test)]
+mod tests {
+    use ::backups::{BackupName, Problem};
+    use storage::backup::Founding;
+    use types::ClusterId;
+
+    use super::*;
+
+    #[test]
+    fn recovery_never_falls_back_to_an_older_backup() {
+        let found = |index: u64, is_whole| Found {
+            file: format!("file-{index}").into(),
+            name: BackupName { cluster: "00000000".to_owned(), epoch: 1, index, since: None },
+            cluster: ClusterId([0; 16]),
+            founding: Founding { epoch: 1, lineage: [0; 16] },
+            bytes: 1,
+            at: Timestamp::from_millis(index),
+            is_whole,
+        };
+        let backups = vec![found(3, true), found(5, false), found(9, true)];
+        let mut listing = Listing { backups, problems: Vec::new() };
+        let chosen = |listing: &Listing, at| choose(listing, Timestamp::from_millis(at)).map(|found| found.name.index);
+        assert_eq!([2, 3, 4, 9].map(|at| chosen(&listing, at).ok()), [None, Some(3), Some(3), Some(9)]);
+        assert!(chosen(&listing, 8).unwrap_err().message.contains("file-5 is truncated"));
+        listing.problems.push(Problem { file: "newest".into(), error: "Permission denied".to_owned() });
+        assert!(chosen(&listing, 9).unwrap_err().message.contains("newest: Permission denied"));
+    }
+}

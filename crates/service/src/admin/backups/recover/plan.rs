@@ -1,0 +1,107 @@
+//! Authorizes a recovery against the secret in the backup, and chooses its destination.
+
+use std::sync::Arc;
+
+use state::Secret;
+use types::{ApiError, ErrorCode, SecretId, SecretName};
+
+use super::Seen;
+use super::protection::Protection;
+use super::writes::{Destination, Recovery};
+use crate::admin::cluster::OfCluster;
+use crate::pipeline::View;
+use crate::pipeline::authorize::{Action, Decision, also_allowed, authorize, recorded_resource};
+use crate::pipeline::resource_id::SecretTarget;
+use crate::rotation::rotators::may_read;
+use crate::secrets::backed_up::SavedSecret;
+use crate::secrets::saved_value;
+use crate::secrets::targets::CurrentValue;
+
+/// RecoverSecret, parsed.
+pub(crate) struct RecoverRequest {
+    pub(crate) secret: SecretTarget,
+    pub(crate) new_name: Option<SecretName>,
+    pub(crate) token: String,
+}
+
+/// Decides on `conclave:ReadBackup`. The audit record names the secret even if the request ends here.
+pub(super) fn may_read_backups(
+    request: &RecoverRequest,
+    view: &View<'_>,
+    trace: &mut Option<Decision>,
+) -> Result<(), ApiError> {
+    let decided = authorize(view, Action::ReadBackup, &OfCluster, trace).map(drop);
+    if let Some(decision) = trace {
+        decision.resource = recorded_resource(view, &CurrentValue::Named(&request.secret));
+    }
+    decided
+}
+
+/// Decrypts the value that was found in `backup`, if the caller may have it.
+///
+/// # Errors
+/// AccessDenied, ResourceNotFound, DecryptionFailure; InvalidRequest if the destination is protected differently.
+pub(crate) fn plan(
+    request: RecoverRequest,
+    (backup, seen): (&str, Seen),
+    view: &View<'_>,
+    trace: &mut Option<Decision>,
+) -> Result<Recovery, ApiError> {
+    may_read_backups(&request, view, trace)?;
+    let Some(secret) = seen.secret else {
+        // As in a read, a missing secret looks like a forbidden one.
+        authorize(view, Action::GetSecretValue, &CurrentValue::Named(&request.secret), trace)?;
+        let message = format!("Secrets Manager can't find the specified secret in {backup}.");
+        return Err(ApiError::new(ErrorCode::ResourceNotFound, message));
+    };
+    let name = request.new_name.as_ref().unwrap_or(&secret.name);
+    let existing = existing(&request, name, view);
+    let is_in_place = existing.is_some_and(|existing| existing.arn == secret.arn);
+
+    let saved = SavedSecret::new(&request.secret.given, secret.clone(), seen.policy.as_ref(), seen.current)?;
+    let action = needed_action(&request, &secret, is_in_place, view)?;
+    let value = saved_value(&authorize(view, action, &saved, trace)?, view)?;
+
+    let protection = Protection::of(&secret, seen.policy.as_ref(), view.state());
+    let destination = match existing {
+        Some(_) if is_in_place => Destination::Original(secret.arn.clone()),
+        Some(namesake) => {
+            // A mismatch tells something about the namesake, so only those who may write to it learn of one.
+            also_allowed(view, Action::PutSecretValue, &CurrentValue::Found(&namesake.arn))?;
+            Destination::namesake(namesake, protection, view)?
+        }
+        None => Destination::new(name, protection, view)?,
+    };
+    Ok(Recovery { value, token: request.token, destination })
+}
+
+/// The existing secret that is to get the value: the one that the request names, or the one that an earlier attempt
+/// of the same request has created.
+fn existing<'v>(request: &RecoverRequest, name: &SecretName, view: &'v View<'_>) -> Option<&'v Arc<Secret>> {
+    let named = view.secret(&request.secret).ok().filter(|_| request.new_name.is_none());
+    named.or_else(|| {
+        let namesake = view.state().find(&view.namespace, &SecretId::Name(name.clone()));
+        namesake.filter(|secret| secret.create_token.as_str() == request.token)
+    })
+}
+
+/// The action that the caller needs on the saved secret.
+///
+/// A recovery is a read, unless the value returns to its own secret and the caller cannot read it there. If the secret
+/// still exists, a copy also needs the permission to read it today.
+fn needed_action(
+    request: &RecoverRequest,
+    saved: &Secret,
+    is_in_place: bool,
+    view: &View<'_>,
+) -> Result<Action, ApiError> {
+    if view.state().secret_by_arn(&saved.arn).is_none() {
+        return Ok(Action::GetSecretValue);
+    }
+    let live = SecretTarget { given: request.secret.given.clone(), id: SecretId::Arn(saved.arn.clone()) };
+    match may_read(&live, view) {
+        Ok(()) => Ok(Action::GetSecretValue),
+        Err(error) if is_in_place && error.code == ErrorCode::AccessDenied => Ok(Action::PutSecretValue),
+        Err(error) => Err(error),
+    }
+}

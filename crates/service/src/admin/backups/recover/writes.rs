@@ -1,0 +1,240 @@
+//! The writes that store a recovered value. Each passes the request pipeline with the caller's permissions.
+//!
+//! No command creates a secret together with its policy. Such a secret is therefore created empty, then given its
+//! policy, and the value comes last: an interrupted recovery leaves a secret without a value, never an unprotected one.
+
+use std::sync::Arc;
+
+use api::Operation;
+use state::{Applied, Command, Secret};
+use types::{ApiError, ErrorCode, Namespace, SecretArn, SecretName, VersionId};
+
+use super::protection::Protection;
+use crate::pipeline::audit::{OpenRecord, Shown};
+use crate::pipeline::authorize::{Action, Authorized, Conditions, KeyObject, Object, Target, also_allowed};
+use crate::pipeline::caller::{Answer, Caller};
+use crate::pipeline::macros::use_case;
+use crate::pipeline::replicated::Replicated;
+use crate::pipeline::resource_id::KeyTarget;
+use crate::pipeline::vault::SecretValue;
+use crate::pipeline::{Door, Plan, UseCase, View, Write};
+use crate::secrets::backed_up::{PlannedSecret, no_policy};
+use crate::secrets::messages::{
+    CreateSecretInput, PutResourcePolicyInput, PutSecretValueInput, PutSecretValueOutput, ResourcePolicyOutput,
+    TagInput,
+};
+use crate::secrets::validate::{self, PutResourcePolicyRequest, PutSecretValueRequest};
+use crate::secrets::{CreateSecret, PutResourcePolicy, PutSecretValue, new_arn, plan_value};
+
+/// An authorized recovery.
+pub(crate) struct Recovery {
+    pub(super) value: SecretValue,
+    pub(super) token: String,
+    pub(super) destination: Destination,
+}
+
+/// The secret that gets the value.
+pub(super) enum Destination {
+    /// The secret in the backup itself.
+    Original(SecretArn),
+    /// Another secret that exists. `policy` is the text that it must get first.
+    Namesake { arn: SecretArn, policy: Option<String>, protection: Protection },
+    /// A secret that has to be created, from an input without token and value.
+    New { input: Box<CreateSecretInput>, protection: Protection },
+}
+
+/// The result of the writes.
+pub(crate) struct Stored {
+    pub(crate) arn: SecretArn,
+    pub(crate) name: SecretName,
+    pub(crate) version_id: Option<VersionId>,
+    pub(crate) policy_restored: bool,
+    pub(crate) applied_index: u64,
+}
+
+impl Destination {
+    /// An existing secret, which must be protected like the saved one. A missing policy is restored.
+    pub(super) fn namesake(secret: &Secret, protection: Protection, view: &View<'_>) -> Result<Self, ApiError> {
+        let policy = if view.state().resource_policy(secret).is_some() {
+            protection.must_cover(secret, view.state())?;
+            None
+        } else {
+            protection.must_match_tags_and_key(secret, view.state())?;
+            protection.policy_for(&secret.arn, &secret.name)?
+        };
+        Ok(Self::Namesake { arn: secret.arn.clone(), policy, protection })
+    }
+
+    /// A new secret that is protected like the saved one.
+    pub(super) fn new(name: &SecretName, protection: Protection, view: &View<'_>) -> Result<Self, ApiError> {
+        may_complete(name, &protection, view)?;
+        let like = &protection.of;
+        let tag = |tag: &types::Tag| TagInput { key: Some(tag.key.to_string()), value: Some(tag.value.to_string()) };
+        let input = CreateSecretInput {
+            name: Some(name.as_str().to_owned()),
+            description: like.description.as_deref().map(str::to_owned),
+            kms_key_id: key_name(like, view),
+            tags: like.tags.as_ref().map(|tags| tags.iter().map(tag).collect()),
+            ..CreateSecretInput::default()
+        };
+        Ok(Self::New { input: Box::new(input), protection })
+    }
+}
+
+/// The key as the secret named it, or its ARN if that name is an alias that has moved to another key.
+fn key_name(secret: &Secret, view: &View<'_>) -> Option<String> {
+    let key = secret.kms_key_id.as_ref()?;
+    let named = KeyTarget::parse(key.shown().to_owned(), &view.namespace);
+    let is_same = key.arn.is_empty() || named.is_ok_and(|named| *KeyObject::arn_of(&named, view) == *key.arn);
+    Some(if is_same { key.shown() } else { &*key.arn }.to_owned())
+}
+
+/// Rejects a caller that could create the secret but not give it its policy and value.
+fn may_complete(name: &SecretName, protection: &Protection, view: &View<'_>) -> Result<(), ApiError> {
+    let arn = new_arn(&view.namespace, name);
+    let Some(text) = protection.policy_for(&arn, name)? else { return Ok(()) };
+    let request = validate::put_resource_policy(policy_input(&arn, text), &view.namespace)?;
+    let policy = Arc::new(request.policy?.policy.resolve(|arn| view.state().id_of_arn(arn)));
+    let secret = Arc::new(Secret { arn, name: name.clone(), rotation: None, ..protection.of.as_ref().clone() });
+    let blocks_public_policy = Some(request.block_public_policy);
+    let empty = PlannedSecret { secret, policy: Arc::new(no_policy()?), blocks_public_policy };
+    also_allowed(view, Action::PutResourcePolicy, &empty)?;
+    also_allowed(view, Action::PutSecretValue, &PlannedSecret { policy, blocks_public_policy: None, ..empty })
+}
+
+fn policy_input(arn: &SecretArn, text: String) -> PutResourcePolicyInput {
+    // Some callers may only put policies with this flag, and it must be truthful.
+    let is_private = policy::Policy::parse(&text, policy::Kind::Resource).is_ok_and(|it| !it.grants_public_access());
+    PutResourcePolicyInput {
+        secret_id: Some(arn.as_str().to_owned()),
+        resource_policy: Some(text),
+        block_public_policy: Some(is_private),
+        ..PutResourcePolicyInput::default()
+    }
+}
+
+impl Recovery {
+    /// Stores the value.
+    ///
+    /// # Errors
+    /// Those of CreateSecret, PutResourcePolicy and PutSecretValue.
+    pub(crate) async fn store<R: Replicated>(self, door: &Door<R>, caller: &Caller) -> Result<Stored, ApiError> {
+        let (secret_string, secret_binary) = match self.value {
+            SecretValue::String(text) => (Some(text), None),
+            SecretValue::Binary(bytes) => (None, Some(bytes)),
+        };
+        let client_request_token = Some(self.token);
+        let (arn, policy, protection) = match self.destination {
+            Destination::Original(arn) => (arn, None, None),
+            Destination::Namesake { arn, policy, protection } => (arn, policy, Some(protection)),
+            Destination::New { input, protection } if !protection.has_policy() => {
+                let input = CreateSecretInput { client_request_token, secret_string, secret_binary, ..*input };
+                let Answer { output, applied_index, .. } = door.write::<CreateSecret>(caller, input).await?;
+                let (arn, name, version_id) = (output.arn, output.name, output.version_id);
+                return Ok(Stored { arn, name, version_id, policy_restored: false, applied_index });
+            }
+            Destination::New { input, protection } => {
+                let input = CreateSecretInput { client_request_token: client_request_token.clone(), ..*input };
+                let created = door.write::<CreateSecret>(caller, input).await?.output;
+                let policy = protection.policy_for(&created.arn, &created.name)?;
+                (created.arn, policy, Some(protection))
+            }
+        };
+        if let Some(text) = policy {
+            door.write::<RestorePolicy>(caller, policy_input(&arn, text)).await?;
+        }
+        let policy_restored = protection.as_ref().is_some_and(Protection::has_policy);
+        let put = PutSecretValueInput {
+            secret_id: Some(arn.as_str().to_owned()),
+            client_request_token,
+            secret_string,
+            secret_binary,
+            ..PutSecretValueInput::default()
+        };
+        let Answer { output, applied_index, .. } =
+            door.write::<RestoreValue>(caller, Protected { put, protection }).await?;
+        let (arn, name, version_id) = (output.arn, output.name, Some(output.version_id));
+        Ok(Stored { arn, name, version_id, policy_restored, applied_index })
+    }
+}
+
+use_case! {
+    /// PutResourcePolicy for a policy that was in force before. It may name deleted principals and may exclude the caller.
+    RestorePolicy(PutResourcePolicyInput => PutResourcePolicyRequest) -> ResourcePolicyOutput
+        = validate::put_resource_policy, action = PutResourcePolicy;
+}
+
+impl Write for RestorePolicy {
+    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        let target = view.live_primary(&request.secret)?.arn.clone();
+        let policy = request.policy.as_ref().map_err(ApiError::clone)?.text.clone();
+        Ok(Plan::Propose(Command::PutResourcePolicy(state::PutResourcePolicy { target, policy })))
+    }
+
+    fn output(applied: Applied, request: &Self::Request, view: &View<'_>) -> Option<Self::Output> {
+        PutResourcePolicy::output(applied, request, view)
+    }
+}
+
+/// An input or a request, with the protection that its secret must have.
+pub(crate) struct Protected<T> {
+    put: T,
+    protection: Option<Protection>,
+}
+
+impl Shown for Protected<PutSecretValueInput> {
+    fn operation() -> &'static Operation {
+        <PutSecretValueInput as Shown>::operation()
+    }
+
+    fn show(&mut self, record: &mut OpenRecord<'_>) {
+        self.put.show(record);
+    }
+}
+
+impl Target for Protected<PutSecretValueRequest> {
+    fn resource(&self) -> Option<&str> {
+        self.put.resource()
+    }
+
+    fn object<'v>(&'v self, view: &'v View<'_>) -> Object<'v> {
+        self.put.object(view)
+    }
+
+    fn conditions<'v>(&'v self, keys: &mut Conditions<'_, 'v>, view: &'v View<'_>) {
+        self.put.conditions(keys, view);
+    }
+}
+
+use_case! {
+    /// PutSecretValue that checks the protection on the state that it is planned on. `apply` rejects the command if the
+    /// policy or the key has changed since.
+    RestoreValue(Protected<PutSecretValueInput> => Protected<PutSecretValueRequest>) -> PutSecretValueOutput
+        = parse_restore_value, action = PutSecretValue;
+}
+
+fn parse_restore_value(
+    input: Protected<PutSecretValueInput>,
+    namespace: &Namespace,
+) -> Result<Protected<PutSecretValueRequest>, ApiError> {
+    Ok(Protected { put: PutSecretValue::parse(input.put, namespace)?, protection: input.protection })
+}
+
+impl Write for RestoreValue {
+    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        let (put, secret) = (&request.put, view.live_primary(&request.put.secret)?);
+        if let Some(protection) = &request.protection {
+            protection.must_cover(secret, view.state())?;
+        }
+        let value = put.value.as_ref().map_err(|_| ErrorCode::InternalService)?;
+        plan_value(secret, &put.token, value, &put.stages, None, view)
+    }
+
+    fn output(applied: Applied, request: &Self::Request, view: &View<'_>) -> Option<Self::Output> {
+        PutSecretValue::output(applied, &request.put, view)
+    }
+
+    fn refused(refusal: ApiError, request: &Self::Request, view: &View<'_>) -> ApiError {
+        PutSecretValue::refused(refusal, &request.put, view)
+    }
+}

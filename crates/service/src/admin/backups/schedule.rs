@@ -1,0 +1,208 @@
+//! The moments at which backups are wanted.
+//!
+//! They count from the last backup, by the clock of the leader that had it made. A moment far ahead of this leader's
+//! clock comes from a wrong one, and keeps no backup from being made.
+
+use std::time::Duration;
+
+use ::backups::provider_id;
+use key_service::Keyring;
+use rotation::{InvalidTimetable, Schedule, Timetable};
+use state::{BackupProgress, BackupSchedule, BackupTerms, State};
+use types::Timestamp;
+
+/// Greatest lead of a former leader's clock that is believed.
+const AHEAD: Duration = Duration::from_mins(5);
+/// Time from an attempt that has failed to the next one.
+const RETRY_AFTER: Duration = Duration::from_mins(1);
+
+/// The times of a schedule.
+pub(super) struct Times {
+    every: Option<Duration>,
+    full: Option<Full>,
+}
+
+/// The times of full backups.
+enum Full {
+    /// An expression that is also valid for rotations. Nodes of level 2 parse only these.
+    Basic(Schedule),
+    Extended(Timetable),
+}
+
+impl Full {
+    fn parse(expression: &str) -> Result<Self, InvalidTimetable> {
+        Schedule::parse(expression, None).map(Self::Basic).or_else(|_| Timetable::parse(expression).map(Self::Extended))
+    }
+}
+
+impl Times {
+    /// Reads the times of terms.
+    ///
+    /// # Errors
+    /// What is wrong with the expression.
+    pub(super) fn of(terms: &BackupTerms) -> Result<Self, InvalidTimetable> {
+        let full = terms.full.as_deref().map(Full::parse).transpose()?;
+        Ok(Self { every: terms.every_seconds.map(Duration::from_secs), full })
+    }
+
+    pub(super) const fn is_never(&self) -> bool {
+        self.every.is_none() && self.full.is_none()
+    }
+
+    /// See [`BackupTerms::extended_cron`].
+    pub(super) const fn has_extended_cron(&self) -> bool {
+        matches!(self.full, Some(Full::Extended(_)))
+    }
+
+    /// The interval of increments, if there are any.
+    pub(super) fn of_increments(&self) -> Option<Duration> {
+        self.every.filter(|_| self.full.is_some())
+    }
+
+    /// The next time of day for a full backup after that moment.
+    pub(super) fn next_full(&self, at: Timestamp) -> Option<Timestamp> {
+        match self.full.as_ref()? {
+            Full::Basic(schedule) => Some(schedule.next_window(at)?.start),
+            Full::Extended(timetable) => timetable.next_after(at),
+        }
+    }
+
+    /// The time of the next backup after one at that moment.
+    fn after(&self, at: Timestamp) -> Option<Timestamp> {
+        self.next_full(at).into_iter().chain(self.every.map(|every| at.plus(every))).min()
+    }
+}
+
+/// Returns whether the next backup is to begin.
+pub(super) fn is_due(schedule: &BackupSchedule, progress: Option<&BackupProgress>, now: Timestamp) -> bool {
+    let Ok(times) = Times::of(&schedule.terms) else { return false };
+    if has_just_failed(progress, now) {
+        return false;
+    }
+    match progress.and_then(|progress| progress.last.as_ref()) {
+        Some(last) if last.at.since(now) > AHEAD => true,
+        Some(last) => times.after(last.at).is_some_and(|next| next <= now),
+        // The operator sees soon whether it works.
+        None => !times.is_never(),
+    }
+}
+
+/// Returns whether a backup is due early, because a root key provider was added that does not open the last one.
+pub(super) fn is_due_for_new_provider(state: &State, now: Timestamp) -> bool {
+    let (Some(keyring), Some(progress)) = (state.keyring(), state.backup_progress()) else { return false };
+    if progress.last.as_ref().is_none_or(|last| last.index >= keyring.index) || has_just_failed(Some(progress), now) {
+        return false;
+    }
+    // A keyring that cannot be decoded fails the backup, which reports the error.
+    let Ok(keyring) = Keyring::decode(&keyring.sealed) else { return true };
+    let opens_last = |id: &str| progress.kept.last().is_some_and(|kept| kept.providers.iter().any(|own| &**own == id));
+    !keyring.providers().all(|name| opens_last(&provider_id(name)))
+}
+
+fn has_just_failed(progress: Option<&BackupProgress>, now: Timestamp) -> bool {
+    let failure = progress.and_then(|progress| progress.failure.as_ref());
+    failure.is_some_and(|failure| now.since(failure.at.min(now)) < RETRY_AFTER)
+}
+
+/// Returns whether two backups that were due are missing, or the schedule will never make another one.
+pub(super) fn is_overdue(schedule: &BackupSchedule, progress: Option<&BackupProgress>, now: Timestamp) -> bool {
+    let Ok(times) = Times::of(&schedule.terms) else { return true };
+    let last = progress.and_then(|progress| progress.last.as_ref()).map_or(schedule.at, |last| last.at);
+    let Some(first) = times.after(last.min(now)) else { return true };
+    times.after(first).is_some_and(|second| second <= now)
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use state::{BackupFailure, MadeBackup};
+
+    use super::*;
+
+    pub(in crate::admin::backups) const NOW: Timestamp = Timestamp::from_millis(1_700_000_000_000);
+
+    pub(in crate::admin::backups) fn before(minutes: u64) -> Timestamp {
+        Timestamp::from_millis(NOW.as_millis() - minutes * 60_000)
+    }
+
+    pub(in crate::admin::backups) fn schedule(every_seconds: Option<u64>, full: Option<&str>) -> BackupSchedule {
+        let terms = BackupTerms {
+            to: "/backup".into(),
+            endpoint: None,
+            region: None,
+            virtual_hosted: false,
+            authorities: None,
+            credentials: None,
+            full: full.map(Into::into),
+            every_seconds,
+            keep_seconds: 86_400,
+            extended_cron: false,
+        };
+        BackupSchedule { terms, since: 1, at: before(60) }
+    }
+
+    fn progress(last: Option<Timestamp>, failed: Option<Timestamp>) -> BackupProgress {
+        BackupProgress {
+            last: last.map(|at| MadeBackup { name: "a".into(), index: 1, at, secrets: 1, bytes: 1 }),
+            failure: failed.map(|at| BackupFailure { at, reason: "no".into() }),
+            ..BackupProgress::default()
+        }
+    }
+
+    #[test]
+    fn a_backup_is_due_at_once_and_then_after_each_interval() {
+        let schedule = schedule(Some(300), None);
+        assert!(is_due(&schedule, None, NOW));
+        for (last, failed, due, overdue) in [
+            (Some(4), None, false, false),
+            (Some(5), None, true, false),
+            (Some(9), None, true, false),
+            (Some(10), None, true, true),
+            (Some(10), Some(0), false, true),
+            (Some(10), Some(1), true, true),
+            (None, Some(0), false, true),
+        ] {
+            let progress = progress(last.map(before), failed.map(before));
+            let found = (is_due(&schedule, Some(&progress), NOW), is_overdue(&schedule, Some(&progress), NOW));
+            assert_eq!(found, (due, overdue), "{last:?}, {failed:?}");
+        }
+    }
+
+    #[test]
+    fn times_of_day_count_beside_intervals() {
+        // NOW is 22:13 UTC.
+        let daily = schedule(None, Some("cron(0 22 * * ? *)"));
+        let at = |minutes| progress(Some(before(minutes)), None);
+        assert!(!is_due(&daily, Some(&at(13)), NOW));
+        assert!(is_due(&daily, Some(&at(14)), NOW));
+        assert!(!is_overdue(&daily, Some(&at(14)), NOW));
+        assert!(is_overdue(&daily, Some(&at(24 * 60 + 14)), NOW));
+        let both = schedule(Some(86_400), Some("cron(0 22 * * ? *)"));
+        assert!(is_due(&both, Some(&at(14)), NOW));
+    }
+
+    #[test]
+    fn any_cron_expression_sets_the_times() {
+        // NOW is 22:13 UTC.
+        let at = |minutes| progress(Some(before(minutes)), None);
+        for expression in ["cron(10 10,22 * * ? *)", "10 */2 * * *"] {
+            let schedule = schedule(None, Some(expression));
+            assert!(is_due(&schedule, Some(&at(4)), NOW) && !is_due(&schedule, Some(&at(2)), NOW), "{expression}");
+        }
+    }
+
+    #[test]
+    fn schedule_without_a_next_time_is_overdue() {
+        for expression in ["cron(0 2 * * ? 2020)", "unknown"] {
+            assert!(is_overdue(&schedule(None, Some(expression)), Some(&progress(Some(NOW), None)), NOW));
+        }
+    }
+
+    #[test]
+    fn a_clock_that_was_far_ahead_keeps_no_backup_from_being_made() {
+        let schedule = schedule(Some(300), None);
+        let ahead = |by| progress(Some(NOW.plus(by)), None);
+        assert!(is_due(&schedule, Some(&ahead(Duration::from_hours(24))), NOW));
+        assert!(!is_due(&schedule, Some(&ahead(Duration::from_secs(1))), NOW));
+        assert!(!is_overdue(&schedule, Some(&ahead(Duration::from_hours(24))), NOW));
+    }
+}

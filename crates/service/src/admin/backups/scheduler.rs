@@ -1,0 +1,289 @@
+//! The leader's loop for backups.
+//!
+//! The leader has a follower make the backup, writes it to its place and reads it back: each chunk is opened and the
+//! digest of its records compared. What came of it stands in the state, so the next leader goes on from there. If
+//! leadership changes meanwhile, two backups may be made, which harms nothing.
+//!
+//! The audit trail is copied before a backup, so that it is in place when the backup appears, and again afterwards, so
+//! that it has every record that the backup's anchors refer to.
+
+use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
+
+use ::audit::backup::Position;
+use ::backups::{Place, SPARED, Stored, opens_with, provider_id};
+use consensus::{Proposal, Replica};
+use futures_util::StreamExt;
+use key_service::Keyring;
+use state::{BackupFailure, BackupProgress, BackupSchedule, Command, KeptBackups, MadeBackup, NoteBackup};
+use storage::backup::Founding;
+use types::{Principal, ProposalId, Timestamp, limits};
+
+use super::audit_export::{AuditCopier, Request};
+use super::incremental::{LastFull, series};
+use super::schedule::{is_due, is_due_for_new_provider, is_overdue};
+use super::{destination, keep};
+use crate::pipeline::Door;
+use crate::pipeline::replicated::Replicated;
+
+/// Pause between two looks.
+const LOOK_EVERY: Duration = Duration::from_secs(5);
+/// Time for the state to take the result, over changes of the leader.
+const NOTE_TIME: Duration = Duration::from_secs(60);
+/// Pause before the result is proposed again.
+const NOTE_PAUSE: Duration = Duration::from_secs(1);
+/// Groups of kept backups that are told apart.
+const MOST_GROUPS: usize = 50;
+/// Characters of a failure's reason.
+const REASON_CHARS: usize = 500;
+/// Prefix of the failure of a backup that is complete except for the audit trail.
+const AUDIT_FAILURE: &str = "the backup is stored, but copying the audit trail failed: ";
+/// Delay before that copy is retried.
+const AUDIT_RETRY_AFTER: Duration = Duration::from_mins(1);
+
+/// Works until the service is gone, whenever this node leads.
+pub(super) async fn run(door: Weak<Door<Replica>>) {
+    let (mut was_overdue, mut full, mut copier) = (false, None, AuditCopier::default());
+    loop {
+        tokio::time::sleep(LOOK_EVERY).await;
+        let Some(door) = door.upgrade() else { return };
+        let published = door.replicated.local_state();
+        let (schedule, progress) =
+            (published.state.backup_schedule().cloned(), published.state.backup_progress().cloned());
+        let has_new_provider = is_due_for_new_provider(&published.state, door.clock.now());
+        // An upload may take hours, and would keep every secret of this state in memory.
+        drop(published);
+        let Some(schedule) = schedule.as_ref().filter(|_| door.replicated.leading_term().is_some()) else {
+            (was_overdue, full, copier) = (false, None, AuditCopier::default());
+            continue;
+        };
+        let (progress, now) = (progress.as_deref(), door.clock.now());
+        let overdue = is_overdue(schedule, progress, now);
+        if overdue && !was_overdue {
+            let why = progress.and_then(|progress| progress.failure.as_ref()).map(|failure| &*failure.reason);
+            tracing::warn!(place = &*schedule.terms.to, why, "two scheduled backups are missing");
+        }
+        was_overdue = overdue;
+        if has_new_provider || is_due(schedule, progress, now) {
+            let before = progress.cloned().unwrap_or_default();
+            Box::pin(take_turn(&door, schedule, before, &mut full, &mut copier, now)).await;
+        } else if let Some(progress) = progress.filter(|progress| is_audit_retry_due(progress, now)) {
+            Box::pin(retry_audit(&door, schedule, progress.clone(), &mut copier, now)).await;
+        }
+    }
+}
+
+/// Makes a backup, and notes what came of it.
+async fn take_turn(
+    door: &Door<Replica>,
+    schedule: &BackupSchedule,
+    before: BackupProgress,
+    full: &mut Option<LastFull>,
+    copier: &mut AuditCopier,
+    now: Timestamp,
+) {
+    let began = Instant::now();
+    let progress = match Box::pin(make(door, schedule, &before, full, copier, now)).await {
+        Ok(progress) => {
+            let made = progress.last.as_ref().map(|made| (&*made.name, made.bytes));
+            let (name, bytes) = made.unwrap_or_default();
+            tracing::info!(name, bytes, took = ?began.elapsed(), "a scheduled backup is made and read back");
+            progress
+        }
+        Err(reason) => {
+            tracing::warn!(place = &*schedule.terms.to, reason, "a scheduled backup has failed");
+            BackupProgress { failure: Some(failure(&reason, now)), ..before }
+        }
+    };
+    note(door, NoteBackup { since: schedule.since, progress }).await;
+}
+
+async fn make(
+    door: &Door<Replica>,
+    schedule: &BackupSchedule,
+    before: &BackupProgress,
+    full: &mut Option<LastFull>,
+    copier: &mut AuditCopier,
+    now: Timestamp,
+) -> Result<BackupProgress, String> {
+    let place = destination::of(door, &schedule.terms).await?;
+    // The second copy reports a failure that persists.
+    let _failed = Box::pin(copy_audit(door, &place, copier, u32::MAX, None)).await;
+    if let Some(last) = full
+        && !place.list().await.is_ok_and(|listed| listed.backups.iter().any(|found| last.is(found)))
+    {
+        // An increment to a file that is gone or cut would be of no use.
+        *full = None;
+    }
+    let series = series(schedule, full.as_ref(), now);
+    let backup = door.replicated.backup(series, Instant::now() + limits::REQUEST_DEADLINE).await;
+    let backup = backup.map_err(|error| error.to_string())?;
+    let (maker, secrets) = (backup.maker(), backup.secrets());
+    let pieces = backup.into_pieces().map(|piece| piece.map_err(|error| error.to_string())).boxed();
+    let stored = place.put(pieces, Some(door.shared_barrier())).await.map_err(|error| error.with_causes())?;
+    *full = LastFull::after(full.take(), &stored, maker, schedule, now);
+    let Stored { name, header, sum } = stored;
+
+    let mut verified = before.verified.clone();
+    verified.extend(name.since.is_none().then_some(name.index));
+    let verified = verified.split_off(verified.len().saturating_sub(SPARED));
+    let left = forget(&place, door, schedule, &verified).await;
+    let retention_failure = left.as_ref().err().map(|error| {
+        tracing::warn!(error, "backup retention failed");
+        failure(&format!("the backup succeeded, but retention failed: {error}"), now)
+    });
+    let left = left.ok();
+    let made = MadeBackup { name: name.to_string().into(), index: name.index, at: now, secrets, bytes: sum.bytes };
+    let kept = kept(&before.kept, left.as_deref(), name.index, &header.keyring);
+    let (term, oldest) = (header.keyring.terms().max(), left.and_then(|left| left.into_iter().min()));
+    let copied = Box::pin(copy_audit(door, &place, copier, term.unwrap_or(u32::MAX), oldest)).await;
+    Ok(BackupProgress {
+        last: Some(made),
+        failure: audit_failure(copied, copier, now).or(retention_failure),
+        verified,
+        kept,
+    })
+}
+
+fn failure(reason: &str, at: Timestamp) -> BackupFailure {
+    BackupFailure { at, reason: reason.chars().take(REASON_CHARS).collect::<String>().into() }
+}
+
+/// Copies the audit trail, encrypted under a barrier term no newer than `newest_term`.
+async fn copy_audit(
+    door: &Door<Replica>,
+    place: &Place,
+    copier: &mut AuditCopier,
+    newest_term: u32,
+    oldest_backup: Option<u64>,
+) -> Result<(), String> {
+    let barrier = door.shared_barrier();
+    let barrier = barrier.up_to(newest_term.min(barrier.active_term())).map_err(|error| error.to_string())?;
+    let position = {
+        let published = door.replicated.local_state();
+        let Founding { epoch, lineage } = Founding::of(&published.state, barrier.cluster());
+        Position { epoch, lineage, index: published.applied_index, at: door.clock.now() }
+    };
+    let (trail, agreed_time) = (&*door.recording.trail, door.replicated.agreed_time().await);
+    copier.copy(Request { place, trail, barrier: &barrier, position, agreed_time, oldest_backup }).await
+}
+
+fn audit_failure(copied: Result<(), String>, copier: &mut AuditCopier, now: Timestamp) -> Option<BackupFailure> {
+    let reason = match copied {
+        Err(reason) => format!("{AUDIT_FAILURE}{reason}"),
+        // A retry cannot repair these.
+        Ok(()) => format!("the backup lacks audit records; run `conclave audit verify`: {}", copier.take_faults()?),
+    };
+    tracing::warn!(reason, "the audit trail is not backed up completely");
+    Some(failure(&reason, now))
+}
+
+fn is_audit_retry_due(progress: &BackupProgress, now: Timestamp) -> bool {
+    let failure = progress.failure.as_ref().filter(|failure| failure.reason.starts_with(AUDIT_FAILURE));
+    failure.is_some_and(|failure| now.since(failure.at) >= AUDIT_RETRY_AFTER)
+}
+
+/// Repeats only the copy of the audit trail, so that its failure does not fill the destination with backups.
+async fn retry_audit(
+    door: &Door<Replica>,
+    schedule: &BackupSchedule,
+    before: BackupProgress,
+    copier: &mut AuditCopier,
+    now: Timestamp,
+) {
+    let copied = match destination::of(door, &schedule.terms).await {
+        Ok(place) => Box::pin(copy_audit(door, &place, copier, u32::MAX, None)).await,
+        Err(reason) => Err(reason),
+    };
+    let progress = BackupProgress { failure: audit_failure(copied, copier, now), ..before };
+    note(door, NoteBackup { since: schedule.since, progress }).await;
+}
+
+/// Deletes backups that are no longer wanted, and answers the log indexes of the others.
+async fn forget(
+    place: &Place,
+    door: &Door<Replica>,
+    schedule: &BackupSchedule,
+    verified: &[u64],
+) -> Result<Vec<u64>, String> {
+    let cluster = door.replicated.cluster();
+    // A backup is gone for good, and one clock alone may be wrong.
+    let left = match door.replicated.agreed_time().await {
+        Some(now) => place.forget(cluster, keep(&schedule.terms), verified, now).await,
+        None => {
+            tracing::warn!("the clocks of too few nodes agree with this leader's: no old backup is deleted");
+            place.list_of(cluster).await
+        }
+    };
+    let left = left.map_err(|error| error.with_causes())?;
+    left.problem_summary().map_or_else(|| Ok(left.backups.iter().map(|found| found.name.index).collect()), Err)
+}
+
+/// The kept backups by what opens them, once another one was made under that keyring. Those from before the schedule
+/// are not counted. `left` is absent if the place could not be listed.
+fn kept(before: &[KeptBackups], left: Option<&[u64]>, made: u64, keyring: &Keyring) -> Vec<KeptBackups> {
+    let mut groups = before.to_vec();
+    let providers: Vec<Arc<str>> = keyring.providers().map(|name| provider_id(name).into()).collect();
+    if groups.last().is_none_or(|last| last.providers != providers) {
+        groups.push(KeptBackups { from: made, count: 0, providers, opens_with: opens_with(keyring).into() });
+    }
+    if let Some(left) = left {
+        let ends: Vec<u64> = groups.iter().skip(1).map(|group| group.from).chain([u64::MAX]).collect();
+        for (group, end) in groups.iter_mut().zip(ends) {
+            let count = left.iter().filter(|index| (group.from..end).contains(*index)).count();
+            group.count = u64::try_from(count).unwrap_or(u64::MAX);
+        }
+    } else if let Some(last) = groups.last_mut() {
+        // The others count as before: an operator must not believe that an old key opens nothing any more.
+        last.count += 1;
+    }
+    groups.retain(|group| group.count > 0);
+    groups.split_off(groups.len().saturating_sub(MOST_GROUPS))
+}
+
+/// Proposes the result until the state has taken or refused it. A schedule that was changed meanwhile refuses it.
+async fn note(door: &Door<Replica>, result: NoteBackup) {
+    let until = Instant::now() + NOTE_TIME;
+    let decided_at = door.replicated.local_state().applied_index;
+    let id = ProposalId::new(decided_at, key_service::random());
+    loop {
+        let command = Command::NoteBackup(result.clone());
+        let proposal = Proposal { id, principal: Principal::System, decided_at, command };
+        match door.replicated.propose(proposal, Instant::now() + limits::REQUEST_DEADLINE).await {
+            Ok(_) => return,
+            Err(error) if Instant::now() >= until => {
+                return tracing::warn!(%error, "the state does not know of the last backup");
+            }
+            Err(_) => tokio::time::sleep(NOTE_PAUSE).await,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use key_service::Keyfile;
+    use types::ClusterId;
+
+    use super::*;
+
+    #[test]
+    fn kept_backups_are_counted_by_what_opens_them() {
+        let directory = tempfile::tempdir().unwrap();
+        let keyring = |name: &str| {
+            let keyfile = Keyfile::create(directory.path().join(name)).unwrap();
+            Keyring::create(ClusterId([1; 16]), &[&keyfile], Timestamp::ZERO).unwrap().0
+        };
+        let (old, new) = (keyring("old"), keyring("new"));
+        // A backup at 5 was there before the schedule.
+        let first = kept(&[], Some(&[5, 10]), 10, &old);
+        let second = kept(&first, Some(&[5, 10, 20]), 20, &old);
+        assert_eq!(second.iter().map(|group| (group.from, group.count)).collect::<Vec<_>>(), [(10, 2)]);
+        let third = kept(&second, Some(&[5, 20, 30]), 30, &new);
+        assert_eq!(third.iter().map(|group| (group.from, group.count)).collect::<Vec<_>>(), [(10, 1), (30, 1)]);
+        assert_eq!(*third[0].opens_with, *opens_with(&old));
+        let unseen = kept(&third, None, 35, &new);
+        assert_eq!(unseen.iter().map(|group| (group.from, group.count)).collect::<Vec<_>>(), [(10, 1), (30, 2)]);
+        let last = kept(&third, Some(&[30, 40]), 40, &new);
+        assert_eq!(last.iter().map(|group| (group.from, group.count)).collect::<Vec<_>>(), [(30, 2)]);
+    }
+}

@@ -1,0 +1,391 @@
+//! The certificates of the cluster, and the authorities that sign them.
+//!
+//! The members renew their own certificates by the authorities in the state. An operator gives the cluster a new
+//! authority with its key, which is sealed here before it is proposed, and keeps a copy to issue new nodes by.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::{Duration, UNIX_EPOCH};
+
+use api::answers;
+use api::cluster::{DropAuthorityInput, ListCertificatesInput, SetAuthorityInput, SetClientAuthorityInput};
+use consensus::{OpenedAuthority, trusted_authorities};
+use key_service::SealedKind;
+use net::pki::{self, CertificateAuthority, PrivateKeyPem};
+use state::{
+    Applied, Authority, AuthorityRole, CertificateNote, ChangeClientAuthority, Command, NewAuthority, SetAuthorities,
+    State,
+};
+use types::{ApiError, ErrorCode, Namespace, NodeId, Timestamp, limits};
+
+use crate::pipeline::audit::administration;
+use crate::pipeline::authorize::Authorized;
+use crate::pipeline::macros::{no_resource, use_case};
+use crate::pipeline::{Plan, Read, UseCase, View, Write};
+
+/// The certificates of all members.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ListCertificatesOutput {
+    /// Two of each member, by node.
+    pub certificates: Vec<NodeCertificate>,
+    /// The authorities that sign them.
+    pub authorities: Vec<AuthorityStatus>,
+    /// Clients that were seen lately and whose certificates end soon.
+    pub clients: Vec<EndingClient>,
+}
+
+/// A certificate of a member.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NodeCertificate {
+    /// The member.
+    pub node: NodeId,
+    /// `node` for that of the peer port, `server` for that of the client port.
+    pub kind: &'static str,
+    /// The end of the certificate.
+    pub ends: Timestamp,
+    /// Time from which the member renews it; `None` if an operator has to.
+    pub renews: Option<Timestamp>,
+    /// The member's file.
+    pub path: String,
+}
+
+/// An authority of the cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AuthorityStatus {
+    /// `node` or `server`.
+    pub role: &'static str,
+    /// 1 for the first one, and one more for each that follows.
+    pub number: u32,
+    /// The authority's certificate, PEM.
+    pub certificate: String,
+    /// The one before it, as long as it is trusted.
+    pub former: Option<String>,
+    /// Members that have no certificate of it yet.
+    pub waits_for: Vec<NodeId>,
+}
+
+/// A client whose certificate ends soon.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct EndingClient {
+    /// The URI in the certificate.
+    pub name: String,
+    /// The end of the certificate.
+    pub ends: Timestamp,
+}
+
+answers! {
+    ListCertificatesOutput: |all| {
+        "Certificates": all.certificates,
+        "Authorities": all.authorities,
+        "Clients": all.clients,
+    }
+    NodeCertificate: |certificate| {
+        "Node": certificate.node,
+        "Kind": certificate.kind,
+        "EndsMs": certificate.ends.as_millis(),
+        "RenewsMs": certificate.renews.map(Timestamp::as_millis),
+        "Path": certificate.path,
+    }
+    AuthorityStatus: |authority| {
+        "Authority": authority.role,
+        "Number": authority.number,
+        "Certificate": authority.certificate,
+        "Former": authority.former,
+        "WaitsFor": authority.waits_for,
+    }
+    EndingClient: |client| {
+        "Name": client.name,
+        "EndsMs": client.ends.as_millis(),
+    }
+}
+
+const ROLES: [AuthorityRole; 2] = [AuthorityRole::Node, AuthorityRole::Server];
+
+/// The request to do so.
+#[derive(Debug)]
+pub(crate) struct ListCertificatesRequest;
+
+use_case! {
+    /// Shows the certificates of all members. It is refused below the level from which members report them.
+    ListCertificates(ListCertificatesInput => ListCertificatesRequest) -> ListCertificatesOutput
+        = |_, _| Ok(ListCertificatesRequest), action = DescribeCluster;
+}
+
+impl Read for ListCertificates {
+    async fn act(_: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+        let state = view.state();
+        let change = Command::SetAuthorities(SetAuthorities { authorities: Vec::new() });
+        if let Err(state::Refusal::Api(error)) = state.must_allow(&change) {
+            return Err(error);
+        }
+        let of_node = |node: &Arc<state::NodeCertificates>| {
+            [("node", &node.peer), ("server", &node.server)].map(|(kind, note)| certificate(node.node, kind, note))
+        };
+        let client = |client: &state::EndingClient| EndingClient { name: client.name.to_string(), ends: client.ends };
+        let mut clients: Vec<_> = state.node_certificates().flat_map(|node| node.clients.iter().map(client)).collect();
+        // Several members may have seen a client, and one of them its older certificate.
+        clients.sort_by(|one, next| (&one.name, next.ends).cmp(&(&next.name, one.ends)));
+        clients.dedup_by(|next, one| next.name == one.name);
+        Ok(ListCertificatesOutput {
+            certificates: state.node_certificates().flat_map(of_node).collect(),
+            authorities: ROLES.into_iter().filter_map(|role| status(view, role)).collect(),
+            clients,
+        })
+    }
+}
+
+fn certificate(node: NodeId, kind: &'static str, note: &CertificateNote) -> NodeCertificate {
+    NodeCertificate { node, kind, ends: note.ends, renews: note.renews, path: note.path.to_string() }
+}
+
+fn status(view: &View<'_>, role: AuthorityRole) -> Option<AuthorityStatus> {
+    let state = view.state();
+    let authority = state.authority(role)?;
+    let waits_for: BTreeSet<NodeId> = state.lacks_certificate_of(role).chain(unreported(view, role)).collect();
+    Some(AuthorityStatus {
+        role: role.name(),
+        number: authority.number,
+        certificate: authority.certificate.to_string(),
+        former: authority.former.as_ref().map(|former| former.certificate.to_string()),
+        waits_for: waits_for.into_iter().collect(),
+    })
+}
+
+/// The members that have not reported their certificates. The state alone cannot list them, because it learns of a
+/// member only some time after that member has started or joined.
+///
+/// A report from before the state had its CAs does not count for server certificates: it lists every certificate as
+/// external, which needs no CA of the cluster. A node certificate is never external, so that identifies such a report.
+fn unreported(view: &View<'_>, role: AuthorityRole) -> Vec<NodeId> {
+    let state = view.state();
+    let may_be_outdated = role == AuthorityRole::Server && state.authority(AuthorityRole::Node).is_some();
+    let mut members = view.members.ids();
+    members.extend(state.node_certificates().map(|report| report.node));
+    members.retain(|node| {
+        // `apply` checks the reports of registered nodes only, and a report can arrive before the registration.
+        let report = state.certificates_of(*node).filter(|_| state.nodes().any(|known| known == *node));
+        report.is_none_or(|it| may_be_outdated && it.peer.authority == 0)
+    });
+    members
+}
+
+/// Rejects a change that is safe only if every member's certificates are known.
+fn must_have_all_reports(view: &View<'_>, role: AuthorityRole) -> Result<(), ApiError> {
+    match unreported(view, role).first() {
+        Some(node) => Err(not_reported(&format!("Node {node} has not"))),
+        None if view.state().node_certificates().next().is_none() => Err(not_reported("No node has")),
+        None => Ok(()),
+    }
+}
+
+fn not_reported(subject: &str) -> ApiError {
+    let message = format!(
+        "{subject} reported its certificates yet, so the CAs that it needs are unknown. A running node reports within \
+         seconds: retry, or start or remove a node that is down. Nothing was changed."
+    );
+    ApiError::new(ErrorCode::InvalidRequest, message)
+}
+
+/// SetAuthority, parsed.
+#[derive(Debug)]
+pub(crate) struct SetAuthorityRequest {
+    role: AuthorityRole,
+    authority: CertificateAuthority,
+}
+
+use_case! {
+    /// Gives the cluster an authority: the first one of its role, or the next one.
+    SetAuthority(SetAuthorityInput => SetAuthorityRequest) -> () = parse_set_authority;
+}
+
+fn parse_set_authority(input: SetAuthorityInput, _: &Namespace) -> Result<SetAuthorityRequest, ApiError> {
+    let role = role(input.authority.as_deref())?;
+    let key = input.private_key.map(|key| String::from_utf8_lossy(key.expose_secret()).into_owned());
+    let key = PrivateKeyPem::new(key.unwrap_or_default());
+    let certificate = input.certificate.filter(|text| text.len() <= limits::AUTHORITY_BYTES).unwrap_or_default();
+    let authority = CertificateAuthority::from_pem(&certificate, key);
+    let authority = authority.map_err(|error| ApiError::validation(format!("The authority is refused: {error}.")))?;
+    Ok(SetAuthorityRequest { role, authority })
+}
+
+impl Write for SetAuthority {
+    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        let (role, authority, state) = (request.role, &request.authority, view.state());
+        let (certificate, key) = authority.to_pem();
+        let known = state.authority(role);
+        if known.is_some_and(|known| *known.certificate == *certificate) {
+            return Ok(Plan::Answer(()));
+        }
+        must_make_no_clients(state, certificate)?;
+        let number = known.map_or(1, |known| known.number.saturating_add(1));
+        let by_former = match known {
+            None => {
+                must_have_signed_nodes(view, role, certificate)?;
+                None
+            }
+            Some(_) => Some(certified_by_present(view, role, authority)?.into()),
+        };
+        let name = Authority::key_name(role, number);
+        let key = view.barrier.seal(SealedKind::AuthorityKey, name.as_bytes(), key.expose_secret().as_bytes());
+        let new = NewAuthority { role, number, certificate: certificate.into(), key: key.into(), by_former };
+        Ok(Plan::Propose(Command::SetAuthorities(SetAuthorities { authorities: vec![new] })))
+    }
+
+    fn output(_: Applied, request: &Self::Request, view: &View<'_>) -> Option<Self::Output> {
+        administration(Self::ACTION, view, request.role.name());
+        Some(())
+    }
+}
+
+/// Refuses an authority whose clients are taken: no key in the cluster makes any.
+fn must_make_no_clients(state: &State, certificate: &str) -> Result<(), ApiError> {
+    let of_files = state.node_certificates().flat_map(|node| node.client_authorities.iter().cloned());
+    if !state.client_authorities(of_files).iter().any(|known| pki::have_one_key(known, certificate)) {
+        return Ok(());
+    }
+    let message = "This authority signs certificates of clients, and its key must not be in the cluster.";
+    Err(ApiError::new(ErrorCode::InvalidRequest, message))
+}
+
+/// Refuses a first authority of nodes that is not theirs: the members would not know each other any more.
+fn must_have_signed_nodes(view: &View<'_>, role: AuthorityRole, certificate: &str) -> Result<(), ApiError> {
+    if role == AuthorityRole::Server {
+        return Ok(());
+    }
+    must_have_all_reports(view, role)?;
+    let state = view.state();
+    let is_theirs = |node| state.certificates_of(node).is_some_and(|known| *known.node_authority == *certificate);
+    if state.nodes().all(is_theirs) {
+        return Ok(());
+    }
+    let message = "This authority has not signed the certificates that all nodes have now. Give the one of the \
+                   directory that they were issued from, while all nodes run.";
+    Err(ApiError::new(ErrorCode::InvalidRequest, message))
+}
+
+/// The new authority's certificate by the one that it follows.
+fn certified_by_present(
+    view: &View<'_>,
+    role: AuthorityRole,
+    authority: &CertificateAuthority,
+) -> Result<String, ApiError> {
+    let now = UNIX_EPOCH + Duration::from_millis(view.now.as_millis());
+    let opened = OpenedAuthority::open(view.state(), view.barrier, role);
+    let certified = opened.and_then(|present| Ok(present.authority().certify(authority, now)?));
+    certified.map_err(|error| {
+        let (error, role) = (&error as &dyn std::error::Error, role.name());
+        tracing::error!(error, role, "an authority cannot certify the next one");
+        ErrorCode::InternalService.into()
+    })
+}
+
+/// DropAuthority, parsed.
+#[derive(Debug)]
+pub(crate) struct DropAuthorityRequest {
+    role: AuthorityRole,
+}
+
+use_case! {
+    /// Ends the trust in the authority before the present one.
+    DropAuthority(DropAuthorityInput => DropAuthorityRequest) -> ()
+        = |input, _| Ok(DropAuthorityRequest { role: role(input.authority.as_deref())? });
+}
+
+impl Write for DropAuthority {
+    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        let role = request.role;
+        let Some(authority) = view.state().authority(role).filter(|authority| authority.former.is_some()) else {
+            return Ok(Plan::Answer(()));
+        };
+        must_have_all_reports(view, role)?;
+        Ok(Plan::Propose(Command::DropAuthority(state::DropAuthority { role, number: authority.number })))
+    }
+
+    fn output(_: Applied, request: &Self::Request, view: &View<'_>) -> Option<Self::Output> {
+        administration(Self::ACTION, view, request.role.name());
+        Some(())
+    }
+}
+
+/// SetClientAuthority, parsed.
+#[derive(Debug)]
+pub(crate) struct SetClientAuthorityRequest {
+    certificate: String,
+    trusted: bool,
+}
+
+no_resource!(ListCertificatesRequest, SetAuthorityRequest, DropAuthorityRequest, SetClientAuthorityRequest);
+
+use_case! {
+    /// Begins or ends the trust in an authority of clients.
+    SetClientAuthority(SetClientAuthorityInput => SetClientAuthorityRequest) -> () = parse_set_client_authority;
+}
+
+fn parse_set_client_authority(
+    input: SetClientAuthorityInput,
+    _: &Namespace,
+) -> Result<SetClientAuthorityRequest, ApiError> {
+    let certificate = only_certificate(input.certificate.as_deref())?;
+    pki::must_be_authority(&certificate)
+        .map_err(|error| ApiError::validation(format!("The authority is refused: {error}.")))?;
+    Ok(SetClientAuthorityRequest { certificate, trusted: input.trusted.unwrap_or_default() })
+}
+
+impl Write for SetClientAuthority {
+    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        let (certificate, trusted) = (request.certificate.as_str(), request.trusted);
+        let state = view.state();
+        if trusted && ROLES.into_iter().any(|role| signs_for(state, role, certificate)) {
+            let message = "This authority signs certificates of the cluster itself. Clients need one of their own.";
+            return Err(ApiError::new(ErrorCode::InvalidRequest, message));
+        }
+        if !trusted {
+            must_leave_an_authority(state, certificate)?;
+        }
+        let certificate = certificate.into();
+        Ok(Plan::Propose(Command::ChangeClientAuthority(ChangeClientAuthority { certificate, trusted })))
+    }
+
+    fn output(_: Applied, request: &Self::Request, view: &View<'_>) -> Option<Self::Output> {
+        administration(Self::ACTION, view, if request.trusted { "one more" } else { "one less" });
+        Some(())
+    }
+}
+
+/// Returns whether a certificate is of an authority of the cluster, by its key.
+fn signs_for(state: &State, role: AuthorityRole, certificate: &str) -> bool {
+    let trusted = trusted_authorities(state, role);
+    pki::certificates(&trusted).unwrap_or_default().iter().any(|known| pki::have_one_key(known, certificate))
+}
+
+/// Refuses to take away the last authority of clients that a member trusts.
+fn must_leave_an_authority(state: &State, certificate: &str) -> Result<(), ApiError> {
+    // Without a report or an added CA, nothing shows that a CA would be left.
+    if state.node_certificates().next().is_none() && state.client_authorities([]).is_empty() {
+        return Err(not_reported("No node has"));
+    }
+    for node in state.node_certificates() {
+        let trusted = state.client_authorities(node.client_authorities.iter().cloned());
+        // Nodes match removed CAs by key, because a CA can have several certificates.
+        let removed = state.removed_client_authorities().iter().map(|removed| &**removed).chain([certificate]);
+        if trusted.iter().all(|known| removed.clone().any(|removed| pki::have_one_key(known, removed))) {
+            let id = node.node;
+            let message = format!("Node {id} would trust no authority of clients any more. Add the next one first.");
+            return Err(ApiError::new(ErrorCode::InvalidRequest, message));
+        }
+    }
+    Ok(())
+}
+
+fn role(name: Option<&str>) -> Result<AuthorityRole, ApiError> {
+    let role = ROLES.into_iter().find(|role| Some(role.name()) == name);
+    role.ok_or_else(|| ApiError::validation("The authority is \"node\" or \"server\"."))
+}
+
+/// The one certificate in a text, in the form that equal ones have.
+fn only_certificate(text: Option<&str>) -> Result<String, ApiError> {
+    let text = text.filter(|text| text.len() <= limits::AUTHORITY_BYTES).unwrap_or_default();
+    let certificates = pki::certificates(text).unwrap_or_default();
+    let only = <[String; 1]>::try_from(certificates);
+    only.map(|[only]| only).map_err(|_| ApiError::validation("One certificate of an authority is needed, in PEM."))
+}

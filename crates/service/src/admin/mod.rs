@@ -1,0 +1,12 @@
+//! Cluster administration: the `conclave:*` operations and their background tasks.
+
+pub(crate) mod accounts;
+pub(crate) mod backups;
+pub(crate) mod barrier_terms;
+pub(crate) mod certificates;
+pub(crate) mod cluster;
+pub(crate) mod quotas;
+pub(crate) mod restore;
+pub(crate) mod seal;
+pub(crate) mod upgrade;
+pub(crate) mod use_case;

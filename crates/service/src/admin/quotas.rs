@@ -1,0 +1,119 @@
+//! Quotas of the cluster: `conclave:*` actions like the rest of administration.
+
+use api::answers;
+use api::cluster::{ListQuotasInput, SetQuotaInput};
+use state::{Applied, Command, Quota};
+use types::{ApiError, Namespace};
+
+use crate::pipeline::audit::administration;
+use crate::pipeline::authorize::Authorized;
+use crate::pipeline::macros::{no_resource, use_case};
+use crate::pipeline::{Plan, Read, UseCase, View, Write};
+
+/// A quota as it is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct QuotaValue {
+    /// The name, in kebab case.
+    pub name: &'static str,
+    /// The things that are counted, with the unit and AWS's own value.
+    pub description: &'static str,
+    /// The value.
+    pub value: usize,
+    /// The default value.
+    pub default: usize,
+    /// The lowest value that it can have.
+    pub lowest: usize,
+    /// The highest.
+    pub highest: usize,
+}
+
+impl QuotaValue {
+    fn new(quota: Quota, value: usize) -> Self {
+        let (lowest, highest) = quota.bounds().into_inner();
+        let default = quota.default_value();
+        Self { name: quota.name(), description: quota.description(), value, default, lowest, highest }
+    }
+}
+
+/// ListQuotas' answer.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ListQuotasOutput {
+    /// All quotas.
+    pub quotas: Vec<QuotaValue>,
+}
+
+/// SetQuota's answer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SetQuotaOutput {
+    /// The quota with its new value.
+    pub quota: QuotaValue,
+}
+
+answers! {
+    ListQuotasOutput: |all| {
+        "Quotas": all.quotas,
+    }
+    SetQuotaOutput: |set| {
+        "Quota": set.quota,
+    }
+    QuotaValue: |quota| {
+        "Name": quota.name,
+        "Description": quota.description,
+        "Value": quota.value,
+        "DefaultValue": quota.default,
+        "Lowest": quota.lowest,
+        "Highest": quota.highest,
+    }
+}
+
+/// The request to do so.
+#[derive(Debug)]
+pub(crate) struct ListQuotasRequest;
+
+use_case! {
+    /// Shows all quotas.
+    ListQuotas(ListQuotasInput => ListQuotasRequest) -> ListQuotasOutput = |_, _| Ok(ListQuotasRequest);
+}
+
+impl Read for ListQuotas {
+    async fn act(_: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+        let quotas = Quota::ALL.iter().map(|quota| QuotaValue::new(*quota, view.state().quota(*quota)));
+        Ok(ListQuotasOutput { quotas: quotas.collect() })
+    }
+}
+
+/// SetQuota, parsed.
+#[derive(Debug)]
+pub(crate) struct SetQuotaRequest {
+    quota: Quota,
+    value: usize,
+}
+
+no_resource!(ListQuotasRequest, SetQuotaRequest);
+
+use_case! {
+    /// Gives a quota another value. What is there stays, also if it is more, but the next new version of a secret drops the
+    /// versions above the quota that have no label.
+    SetQuota(SetQuotaInput => SetQuotaRequest) -> SetQuotaOutput = parse_set_quota;
+}
+
+fn parse_set_quota(input: SetQuotaInput, _: &Namespace) -> Result<SetQuotaRequest, ApiError> {
+    let quota = Quota::of_name(&input.name.unwrap_or_default());
+    let quota = quota.ok_or_else(|| ApiError::validation("There is no quota of that name."))?;
+    // A number that is no usize is outside of all bounds too.
+    let value = input.value.unwrap_or_default().cast_unsigned();
+    Ok(SetQuotaRequest { quota, value: usize::try_from(value).unwrap_or(usize::MAX) })
+}
+
+impl Write for SetQuota {
+    fn plan(request: &Authorized<'_, Self::Request>, _: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        let (quota, value) = (request.quota, request.value);
+        Ok(Plan::Propose(Command::SetQuota(state::SetQuota { quota, value })))
+    }
+
+    fn output(applied: Applied, request: &Self::Request, view: &View<'_>) -> Option<Self::Output> {
+        administration(Self::ACTION, view, &format!("{} = {}", request.quota.name(), request.value));
+        let quota = QuotaValue::new(request.quota, request.value);
+        (applied == Applied::QuotaSet).then_some(SetQuotaOutput { quota })
+    }
+}

@@ -1,0 +1,780 @@
+//! The seal of the cluster and its keyring: `conclave:*` actions like the rest of administration.
+//!
+//! The work of a provider is done behind [`KeyCustody`], on this node. Its result is one command, so there is no step
+//! between the old keyring and the new one: every wrap of the new one has been opened before it is proposed, and a node
+//! that reads the log has the one or the other.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use ::backups::provider_id;
+use api::cluster::{
+    AddProviderInput, ChangeKeyringInput, CredentialInput, NewSharesInput, ProviderInput, SealInput, SealStatusInput,
+    UnsealInput, VerifyProvidersInput,
+};
+use api::{Entries, Value, answers};
+use consensus::{Proposal, ProposeError, Receipt, Replica};
+use key_service::{ProviderKind, ProviderName};
+use policy::Scope;
+use state::{Applied, BackupProgress, Command, KeptBackups, Keyring, Refusal, SetKeyring};
+use tokio::sync::Mutex;
+use types::{ApiError, ErrorCode, Namespace, NodeId, Plaintext, Principal, ProposalId, Timestamp, limits};
+use zeroize::Zeroizing;
+
+use super::backups::{Kept, kept_backups};
+use super::cluster::OfCluster;
+use super::use_case::Administration;
+use crate::pipeline::authorize::{Authorized, Object, Target};
+use crate::pipeline::caller::{Answer, Caller};
+use crate::pipeline::macros::{no_resource, use_case};
+use crate::pipeline::{View, not_proposed};
+use crate::service::Service;
+
+/// Time for a change of the keyring to be applied, over changes of the leader.
+pub(crate) const CHANGE_TIME: Duration = Duration::from_secs(45);
+/// Time that a failed use of the providers takes at least.
+const FAILED_ATTEMPT: Duration = Duration::from_secs(1);
+/// Pause before a proposal is made again that may or may not have been appended.
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
+const CHANGED_MEANWHILE: &str = "The keyring has been changed meanwhile, and not by this command. Look at it and try \
+                                 again.";
+
+/// A provider of the root key, by the name that the keyring has for it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ProviderId {
+    /// The sort of provider.
+    pub kind: ProviderKind,
+    /// The id of the provider.
+    pub id: String,
+}
+
+/// A provider of the root key, as people tell it from others.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ProviderFacts {
+    /// The name in the keyring.
+    pub id: ProviderId,
+    /// Shares that are needed, and shares that were dealt; `None` for a provider without shares.
+    pub shares: Option<(u8, u8)>,
+    /// Time when the provider was added; `None` where the keyring does not know.
+    pub added: Option<Timestamp>,
+}
+
+impl From<ProviderId> for ProviderFacts {
+    fn from(id: ProviderId) -> Self {
+        Self { id, shares: None, added: None }
+    }
+}
+
+/// The credential of an attended provider, as an operator gives it.
+pub enum Given {
+    /// A passphrase.
+    Passphrase(Plaintext),
+    /// One share, as it was printed.
+    Share(Zeroizing<String>),
+}
+
+/// A provider that is to be added.
+pub enum NewProvider {
+    /// The keyfile in this node's configuration.
+    Keyfile,
+    /// A passphrase.
+    Passphrase {
+        /// The passphrase.
+        passphrase: Plaintext,
+        /// Memory that it costs in MiB, if not the default.
+        memory_mib: Option<u32>,
+    },
+    /// So many shares, of which so many are needed.
+    Shares {
+        /// Number of shares to deal.
+        shares: u8,
+        /// Number of shares that open the root key.
+        threshold: u8,
+    },
+    /// The token in this node's configuration.
+    Pkcs11 {
+        /// True if the key is to be made first.
+        create_key: bool,
+    },
+}
+
+/// A change of the keyring.
+pub enum KeyringChange {
+    /// A new barrier term.
+    RotateBarrier,
+    /// A new root key under the same providers.
+    RotateRoot,
+    /// One provider more.
+    AddProvider(NewProvider),
+    /// One provider less.
+    RemoveProvider(ProviderId),
+}
+
+impl KeyringChange {
+    /// The part of the keyring that is changed, for the record.
+    fn subject(&self) -> String {
+        let added = |kind: ProviderKind| format!("new {kind} provider");
+        match self {
+            Self::RotateBarrier => "new barrier term".to_owned(),
+            Self::RotateRoot => "new root key".to_owned(),
+            Self::AddProvider(NewProvider::Keyfile) => added(ProviderKind::Keyfile),
+            Self::AddProvider(NewProvider::Passphrase { .. }) => added(ProviderKind::Passphrase),
+            Self::AddProvider(NewProvider::Shares { .. }) => added(ProviderKind::Shamir),
+            Self::AddProvider(NewProvider::Pkcs11 { .. }) => added(ProviderKind::Pkcs11),
+            Self::RemoveProvider(ProviderId { kind, id }) => format!("removed {kind} provider {id}"),
+        }
+    }
+}
+
+macro_rules! debug_as_name {
+    ($($name:ident),+) => {
+        $(impl fmt::Debug for $name {
+            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str(stringify!($name))
+            }
+        })+
+    };
+}
+
+debug_as_name!(Given, NewProvider, KeyringChange, PreparedKeyring, ChangeKeyringOutput);
+
+/// A keyring that is ready to be proposed: every wrap in it has been opened.
+pub struct PreparedKeyring {
+    /// See [`Keyring::sealed`].
+    pub sealed: Vec<u8>,
+    /// See [`Keyring::terms`].
+    pub terms: Vec<u8>,
+    /// The newest term.
+    pub barrier_term: u32,
+    /// The providers.
+    pub providers: Vec<ProviderFacts>,
+    /// Shares that were dealt for it.
+    pub shares: Vec<Zeroizing<String>>,
+}
+
+/// ChangeKeyring's answer.
+pub struct ChangeKeyringOutput {
+    /// The keyring's number.
+    pub revision: u64,
+    /// The newest term.
+    pub barrier_term: u32,
+    /// The providers.
+    pub providers: Vec<ProviderFacts>,
+    /// New shares, which cannot be shown again.
+    pub shares: Vec<Plaintext>,
+    /// Number of the scheduled backups that are kept.
+    pub kept_backups: u64,
+    /// Kept backups that no provider of the keyring opens.
+    pub need_old_providers: Vec<KeptBackups>,
+    /// Kept backups that some providers of the keyring open, but not all.
+    pub lack_new_providers: Vec<KeptBackups>,
+}
+
+/// The keyring of a node and what can open it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SealStatus {
+    /// The providers of its keyring.
+    pub providers: Vec<ProviderFacts>,
+    /// The newest term.
+    pub barrier_term: u32,
+    /// True if the node asks its peers for the terms when it is sealed, and gives them its own.
+    pub peer_unseal: bool,
+}
+
+/// The result of a check of one provider.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ProviderReport {
+    /// The provider.
+    pub provider: ProviderFacts,
+    /// The reason why the provider did not open the root key, with the causes.
+    pub result: Result<(), String>,
+}
+
+/// SealStatus' answer.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SealStatusOutput {
+    /// The node that answers.
+    pub node: NodeId,
+    /// Keyring of that node.
+    pub status: SealStatus,
+    /// The client addresses of the members that the node knows, by id.
+    pub members: Vec<(NodeId, String)>,
+}
+
+/// Seal's answer.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SealOutput {
+    /// The members, by id, each with the reason why it was not sealed, if it was not.
+    pub nodes: Vec<(NodeId, Result<(), String>)>,
+}
+
+/// VerifyProviders' answer.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct VerifyProvidersOutput {
+    /// The providers of the keyring.
+    pub reports: Vec<ProviderReport>,
+}
+
+/// A member and its client address, as an answer has them.
+struct ClientPort<'a>(&'a (NodeId, String));
+
+/// A member and the result of its sealing, as an answer has them.
+struct NodeSealed<'a>(&'a (NodeId, Result<(), String>));
+
+// A node that answers here is not sealed, and no shares were given: the other fields of `SealStatusResponse` are for a
+// sealed node, which has a front of its own.
+answers! {
+    SealStatusOutput: |told| {
+        "Node": told.node,
+        "Providers": told.status.providers,
+        "BarrierTerm": told.status.barrier_term,
+        "PeerUnseal": told.status.peer_unseal,
+        "Members": Entries(&told.members, |member, to| to(Value::Object(&ClientPort(member)))),
+    }
+    ClientPort<'_>: |member| {
+        "Id": member.0.0,
+        "Address": member.0.1,
+    }
+    ProviderFacts: |provider| {
+        "Kind": provider.id.kind.as_str(),
+        "Id": provider.id.id,
+        "SharesNeeded": provider.shares.map(|(needed, _)| u32::from(needed)),
+        "Shares": provider.shares.map(|(_, dealt)| u32::from(dealt)),
+        "AddedMs": provider.added.map(Timestamp::as_millis),
+    }
+    SealOutput: |sealed| {
+        "Nodes": Entries(&sealed.nodes, |node, to| to(Value::Object(&NodeSealed(node)))),
+    }
+    NodeSealed<'_>: |node| {
+        "Id": node.0.0,
+        "Error": node.0.1.as_ref().err().map(String::as_str),
+    }
+    ChangeKeyringOutput: |changed| {
+        "Revision": changed.revision,
+        "BarrierTerm": changed.barrier_term,
+        "Providers": changed.providers,
+        "Shares": Entries(&changed.shares, |share, to| to(Value::SecretText(share))),
+        "KeptBackups": changed.kept_backups,
+        "NeedOldProviders": Entries(&changed.need_old_providers, |kept, to| to(Value::Object(&Kept(kept)))),
+        "LackNewProviders": Entries(&changed.lack_new_providers, |kept, to| to(Value::Object(&Kept(kept)))),
+    }
+    VerifyProvidersOutput: |verified| {
+        "Reports": verified.reports,
+    }
+    ProviderReport: |report| {
+        "Provider": report.provider,
+        "Error": report.result.as_ref().err().map(String::as_str),
+    }
+}
+
+/// The key custody of this node. Its functions may take as long as a passphrase or a token takes, and block.
+pub trait KeyCustody: Send + Sync {
+    /// Returns whether an operator has sealed this node. It then answers no request any more, not even an earlier one.
+    fn is_sealed(&self) -> bool;
+
+    /// The providers that could unseal this node.
+    fn status(&self) -> SealStatus;
+
+    /// Makes the keyring that comes after `current`, or after this node's file when there is none in the state.
+    ///
+    /// # Errors
+    /// What the operator has to do about it. Nothing is changed in any case.
+    fn prepare(
+        &self,
+        current: Option<&Keyring>,
+        change: &KeyringChange,
+        given: &[Given],
+    ) -> Result<PreparedKeyring, String>;
+
+    /// Opens the root key with every provider that is at hand.
+    ///
+    /// # Errors
+    /// What is wrong with what was given.
+    fn verify(&self, given: &[Given]) -> Result<Vec<ProviderReport>, String>;
+}
+
+impl Service {
+    /// SealStatus. A node that is in no cluster yet has no identities, and tells every client that it is not sealed. Its
+    /// health tells that too.
+    pub(crate) async fn seal_status(
+        &self,
+        caller: &Caller,
+        input: SealStatusInput,
+    ) -> Result<Answer<SealStatusOutput>, ApiError> {
+        if self.replica().members().is_empty() {
+            let status = SealStatus { providers: Vec::new(), barrier_term: 0, peer_unseal: false };
+            let output = SealStatusOutput { node: self.replica().id(), status, members: Vec::new() };
+            return Ok(Answer { output, applied_index: 0, age: None });
+        }
+        self.administer::<DescribeSeal>(caller, input).await
+    }
+}
+
+/// Unseal on a node that is open already. Nothing is made of the credential, and the caller learns only what the health
+/// check tells every client.
+pub(crate) fn unseal_open_node(_: UnsealInput) -> Answer<()> {
+    Answer { output: (), applied_index: 0, age: None }
+}
+
+/// The custody of this node, asked by one request at a time: a passphrase may take a GiB.
+#[derive(Clone)]
+pub(crate) struct Providers {
+    custody: Arc<dyn KeyCustody>,
+    turn: Arc<Mutex<()>>,
+}
+
+impl Providers {
+    pub(crate) fn new(custody: Arc<dyn KeyCustody>) -> Self {
+        Self { custody, turn: Arc::default() }
+    }
+
+    /// Asks the custody when its turn has come, off the threads of the runtime, which have other things to do.
+    ///
+    /// A change that was begun is finished and takes its time, also if the caller does not wait for it; only then does
+    /// the next caller have its turn. A failure takes [`FAILED_ATTEMPT`] at least, so that guessing is slow.
+    async fn ask<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&dyn KeyCustody) -> Result<T, String> + Send + 'static,
+    ) -> Result<T, ApiError> {
+        let (custody, turn) = (self.custody.clone(), self.turn.clone().lock_owned().await);
+        let done = tasks::blocking(move || {
+            let begun = Instant::now();
+            let done = work(&*custody);
+            if done.is_err() {
+                std::thread::sleep(FAILED_ATTEMPT.saturating_sub(begun.elapsed()));
+            }
+            drop(turn);
+            done
+        });
+        let done = done.await.map_err(|_| ErrorCode::InternalService)?;
+        done.map_err(|why| ApiError::new(ErrorCode::InvalidRequest, why))
+    }
+}
+
+use_case! {
+    /// Shows the providers that could unseal this node. Like the status of the cluster, the answer needs no quorum.
+    DescribeSeal(SealStatusInput => OfCluster) -> SealStatusOutput = |_, _| Ok(OfCluster), action = DescribeCluster;
+}
+
+impl Administration for DescribeSeal {
+    const WITHOUT_QUORUM: bool = true;
+
+    async fn perform(
+        _: Authorized<'_, OfCluster>,
+        service: &Service,
+        _: &Principal,
+    ) -> Result<SealStatusOutput, ApiError> {
+        let custody = service.door.extension::<Providers>().custody.clone();
+        // The status asks no provider, so it needs no turn.
+        let status = tasks::blocking(move || custody.status()).await;
+        let status = status.map_err(|_| ErrorCode::InternalService)?;
+        let members = service.replica().members().into_iter().map(|(id, member)| (id, member.client_address));
+        Ok(SealStatusOutput { node: service.replica().id(), status, members: members.collect() })
+    }
+}
+
+use_case! {
+    /// Seals every node that can be reached. Needs no quorum: it is for times of trouble.
+    SealCluster(SealInput => OfCluster) -> SealOutput = |_, _| Ok(OfCluster);
+}
+
+impl Administration for SealCluster {
+    const WITHOUT_QUORUM: bool = true;
+
+    fn subject(_: &OfCluster) -> Option<String> {
+        Some("every node".to_owned())
+    }
+
+    async fn perform(_: Authorized<'_, OfCluster>, service: &Service, _: &Principal) -> Result<SealOutput, ApiError> {
+        Ok(SealOutput { nodes: service.replica().seal_all().await })
+    }
+}
+
+/// ChangeKeyring, parsed.
+#[derive(Debug)]
+pub(crate) struct ChangeKeyringRequest {
+    /// The change, and the credentials for it.
+    asked: Arc<(KeyringChange, Vec<Given>)>,
+}
+
+impl Target for ChangeKeyringRequest {
+    fn resource(&self) -> Option<&str> {
+        None
+    }
+
+    fn object<'v>(&'v self, _: &'v View<'_>) -> Object<'v> {
+        Object::Any
+    }
+
+    fn scope(&self) -> Option<Scope> {
+        Some(match self.asked.0 {
+            KeyringChange::RotateBarrier => Scope::RotateBarrier,
+            KeyringChange::RotateRoot => Scope::RotateRoot,
+            KeyringChange::AddProvider(_) => Scope::AddProvider,
+            KeyringChange::RemoveProvider(_) => Scope::RemoveProvider,
+        })
+    }
+}
+
+use_case! {
+    /// Changes the keyring of all nodes.
+    ///
+    /// It answers InvalidRequest with what is missing or wrong, and when the keyring has been changed meanwhile.
+    ChangeKeyring(ChangeKeyringInput => ChangeKeyringRequest) -> ChangeKeyringOutput = parse_change_keyring;
+}
+
+fn parse_change_keyring(mut input: ChangeKeyringInput, _: &Namespace) -> Result<ChangeKeyringRequest, ApiError> {
+    let credentials = input.credentials.take();
+    Ok(ChangeKeyringRequest { asked: Arc::new((change(input)?, given(credentials)?)) })
+}
+
+impl Administration for ChangeKeyring {
+    fn subject(request: &ChangeKeyringRequest) -> Option<String> {
+        Some(request.asked.0.subject())
+    }
+
+    async fn perform(
+        request: Authorized<'_, ChangeKeyringRequest>,
+        service: &Service,
+        principal: &Principal,
+    ) -> Result<ChangeKeyringOutput, ApiError> {
+        let (replica, deadline) = (service.replica(), Instant::now() + CHANGE_TIME);
+        let published = replica.read_barrier(deadline).await.map_err(crate::pipeline::no_quorum)?;
+        let current = published.state.keyring().cloned();
+        let revision = current.as_ref().map_or(0, |keyring| keyring.revision) + 1;
+        let asked = request.asked.clone();
+        let prepared = service
+            .door
+            .extension::<Providers>()
+            .ask(move |custody| custody.prepare(current.as_deref(), &asked.0, &asked.1));
+        let PreparedKeyring { sealed, terms, barrier_term, providers, shares } = prepared.await?;
+        let proposal = Proposal {
+            id: ProposalId::new(published.applied_index, key_service::random()),
+            principal: principal.clone(),
+            decided_at: published.applied_index,
+            command: Command::SetKeyring(SetKeyring {
+                revision,
+                sealed: sealed.into(),
+                terms: terms.into(),
+                retires: false,
+            }),
+        };
+        match settled(replica, proposal, deadline).await?.outcome {
+            Ok(Applied::KeyringSet { revision }) => {
+                let shares = shares.iter().map(|share| Plaintext::copy_from(share.as_bytes())).collect();
+                let progress = published.state.backup_progress().map(Arc::as_ref);
+                let (need_old_providers, lack_new_providers) =
+                    progress.map(|progress| with_other_providers(progress, &providers)).unwrap_or_default();
+                let kept_backups = kept_backups(progress);
+                Ok(ChangeKeyringOutput {
+                    revision,
+                    barrier_term,
+                    providers,
+                    shares,
+                    kept_backups,
+                    need_old_providers,
+                    lack_new_providers,
+                })
+            }
+            Ok(_) => Err(ErrorCode::InternalService.into()),
+            Err(Refusal::Api(error)) => Err(error),
+            Err(_) => Err(ApiError::new(ErrorCode::InvalidRequest, CHANGED_MEANWHILE)),
+        }
+    }
+}
+
+/// Returns the kept backups that none of these providers opens, and those that only some of them open.
+fn with_other_providers(
+    progress: &BackupProgress,
+    providers: &[ProviderFacts],
+) -> (Vec<KeptBackups>, Vec<KeptBackups>) {
+    let name = |provider: &ProviderFacts| ProviderName { kind: provider.id.kind, id: provider.id.id.clone() };
+    let here: Vec<String> = providers.iter().map(|provider| provider_id(&name(provider))).collect();
+    let opening = |kept: &KeptBackups| here.iter().filter(|id| kept.providers.iter().any(|own| **own == ***id)).count();
+    progress.kept.iter().filter(|kept| opening(kept) < here.len()).cloned().partition(|kept| opening(kept) == 0)
+}
+
+/// VerifyProviders, parsed.
+#[derive(Debug)]
+pub(crate) struct VerifyProvidersRequest {
+    given: Arc<Vec<Given>>,
+}
+
+use_case! {
+    /// Opens the root key with every provider that is at hand on this node.
+    VerifyProviders(VerifyProvidersInput => VerifyProvidersRequest) -> VerifyProvidersOutput = parse_verify_providers;
+}
+
+fn parse_verify_providers(input: VerifyProvidersInput, _: &Namespace) -> Result<VerifyProvidersRequest, ApiError> {
+    Ok(VerifyProvidersRequest { given: Arc::new(given(input.credentials)?) })
+}
+
+impl Administration for VerifyProviders {
+    async fn perform(
+        request: Authorized<'_, VerifyProvidersRequest>,
+        service: &Service,
+        _: &Principal,
+    ) -> Result<VerifyProvidersOutput, ApiError> {
+        let given = request.given.clone();
+        let reports = service.door.extension::<Providers>().ask(move |custody| custody.verify(&given)).await?;
+        Ok(VerifyProvidersOutput { reports })
+    }
+}
+
+no_resource!(VerifyProvidersRequest);
+
+fn given(credentials: Option<Vec<CredentialInput>>) -> Result<Vec<Given>, ApiError> {
+    let credentials = credentials.unwrap_or_default();
+    if credentials.len() > limits::CREDENTIALS_PER_REQUEST {
+        return Err(ApiError::validation("credentials: there are too many"));
+    }
+    let credential = |input: CredentialInput| match (input.passphrase, input.share) {
+        (Some(passphrase), None) => Ok(Given::Passphrase(passphrase)),
+        (None, Some(share)) => text(&share).map(Given::Share),
+        _ => Err(ApiError::validation("credentials: one of them is empty")),
+    };
+    credentials.into_iter().map(credential).collect()
+}
+
+fn text(secret: &Plaintext) -> Result<Zeroizing<String>, ApiError> {
+    let text = str::from_utf8(secret.expose_secret());
+    text.map(|text| Zeroizing::new(text.to_owned())).map_err(|_| ApiError::validation("credentials: a share is a text"))
+}
+
+fn change(input: ChangeKeyringInput) -> Result<KeyringChange, ApiError> {
+    Ok(match (input.rotate_barrier, input.rotate_root, input.add_provider, input.remove_provider) {
+        (Some(_), None, None, None) => KeyringChange::RotateBarrier,
+        (None, Some(_), None, None) => KeyringChange::RotateRoot,
+        (None, None, Some(new), None) => KeyringChange::AddProvider(new_provider(new)?),
+        (None, None, None, Some(removed)) => KeyringChange::RemoveProvider(provider(removed)?),
+        _ => return Err(no_change()),
+    })
+}
+
+fn new_provider(input: AddProviderInput) -> Result<NewProvider, ApiError> {
+    Ok(match (input.keyfile, input.passphrase, input.shares, input.pkcs11) {
+        (Some(_), None, None, None) => NewProvider::Keyfile,
+        (None, Some(passphrase), None, None) => {
+            let memory_mib = input.passphrase_memory_mib.filter(|memory_mib| *memory_mib != 0);
+            // A number that is no u32 is outside of the bounds too.
+            let memory_mib = memory_mib.map(|memory_mib| u32::try_from(memory_mib).unwrap_or(u32::MAX));
+            NewProvider::Passphrase { passphrase, memory_mib }
+        }
+        (None, None, Some(NewSharesInput { shares, threshold }), None) => {
+            NewProvider::Shares { shares: count(shares)?, threshold: count(threshold)? }
+        }
+        (None, None, None, Some(token)) => NewProvider::Pkcs11 { create_key: token.create_key.unwrap_or_default() },
+        _ => return Err(no_change()),
+    })
+}
+
+fn count(shares: Option<i64>) -> Result<u8, ApiError> {
+    u8::try_from(shares.unwrap_or_default()).map_err(|_| ApiError::validation("shares: there can be 255 of them"))
+}
+
+fn provider(input: ProviderInput) -> Result<ProviderId, ApiError> {
+    let kind = ProviderKind::ALL.into_iter().find(|kind| input.kind.as_deref() == Some(kind.as_str()));
+    let kind = kind.ok_or_else(|| ApiError::validation("provider: its kind is unknown"))?;
+    Ok(ProviderId { kind, id: input.id.unwrap_or_default() })
+}
+
+/// The refusal of a request that names no change, or several.
+fn no_change() -> ApiError {
+    ApiError::validation("change: Member must not be null")
+}
+
+/// Proposes until it is known what came of it: under the same id it is applied once. So a leader that dies with the
+/// proposal under way costs a moment and no doubt.
+pub(crate) async fn settled(replica: &Replica, proposal: Proposal, deadline: Instant) -> Result<Receipt, ApiError> {
+    let mut in_doubt = false;
+    loop {
+        let again = Proposal {
+            id: proposal.id,
+            principal: proposal.principal.clone(),
+            decided_at: proposal.decided_at,
+            command: proposal.command.clone(),
+        };
+        let error = match replica.propose(again, deadline).await {
+            Ok(receipt) => return Ok(receipt),
+            Err(error) => error,
+        };
+        in_doubt |= matches!(error, ProposeError::Unknown);
+        if Instant::now() + RETRY_PAUSE >= deadline {
+            return Err(if in_doubt { ErrorCode::OutcomeUnknown.into() } else { not_proposed(error) });
+        }
+        tokio::time::sleep(RETRY_PAUSE).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicUsize, Ordering};
+    use std::sync::mpsc;
+
+    use super::*;
+
+    /// Counts who is in it.
+    #[derive(Default)]
+    struct Slow {
+        inside: AtomicUsize,
+        most: AtomicUsize,
+    }
+
+    impl KeyCustody for Slow {
+        fn is_sealed(&self) -> bool {
+            false
+        }
+
+        fn status(&self) -> SealStatus {
+            SealStatus { providers: Vec::new(), barrier_term: 1, peer_unseal: false }
+        }
+
+        fn prepare(&self, _: Option<&Keyring>, _: &KeyringChange, _: &[Given]) -> Result<PreparedKeyring, String> {
+            Err("no".to_owned())
+        }
+
+        fn verify(&self, _: &[Given]) -> Result<Vec<ProviderReport>, String> {
+            let inside = self.inside.fetch_add(1, Ordering::SeqCst) + 1;
+            self.most.fetch_max(inside, Ordering::SeqCst);
+            std::thread::yield_now();
+            self.inside.fetch_sub(1, Ordering::SeqCst);
+            Ok(Vec::new())
+        }
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+    async fn providers_are_used_by_one_request_at_a_time() {
+        let custody = Arc::new(Slow::default());
+        let providers = Providers::new(custody.clone());
+        let ask = |_| {
+            let providers = providers.clone();
+            tokio::spawn(async move { providers.ask(|custody| custody.verify(&[])).await })
+        };
+        for asked in (0..64).map(ask).collect::<Vec<_>>() {
+            asked.await.unwrap().unwrap();
+        }
+        assert_eq!(custody.most.load(Ordering::SeqCst), 1);
+    }
+
+    #[tokio::test]
+    async fn what_its_caller_has_left_goes_on_and_keeps_the_turn() {
+        let providers = Providers::new(Arc::new(Slow::default()));
+        let (started, has_started) = mpsc::channel();
+        let (go_on, may_go_on) = mpsc::channel::<()>();
+        let left = providers.clone();
+        let left = tokio::spawn(async move {
+            let work = move |_: &dyn KeyCustody| {
+                started.send(()).map_err(|error| error.to_string())?;
+                may_go_on.recv().map_err(|error| error.to_string())
+            };
+            left.ask(work).await
+        });
+        tokio::task::spawn_blocking(move || has_started.recv()).await.unwrap().unwrap();
+        left.abort();
+        assert!(left.await.unwrap_err().is_cancelled());
+        assert!(providers.turn.try_lock().is_err(), "the one that was left holds it");
+        go_on.send(()).unwrap();
+        providers.ask(|custody| custody.verify(&[])).await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn a_failure_is_told_as_the_custody_tells_it() {
+        let providers = Providers::new(Arc::new(Slow::default()));
+        let refused = providers.ask(|custody| custody.prepare(None, &KeyringChange::RotateRoot, &[]).map(drop)).await;
+        let refused = refused.unwrap_err();
+        assert_eq!((refused.code, &*refused.message), (ErrorCode::InvalidRequest, "no"));
+    }
+
+    fn passphrase(text: &str) -> CredentialInput {
+        CredentialInput { passphrase: Some(Plaintext::copy_from(text.as_bytes())), share: None }
+    }
+
+    fn adding(provider: AddProviderInput) -> ChangeKeyringInput {
+        ChangeKeyringInput { add_provider: Some(provider), ..ChangeKeyringInput::default() }
+    }
+
+    #[test]
+    fn every_change_is_parsed() {
+        let of_shares = NewSharesInput { shares: Some(5), threshold: Some(3) };
+        let of_passphrase = |memory_mib| AddProviderInput {
+            passphrase: Some(Plaintext::copy_from(b"staple")),
+            passphrase_memory_mib: memory_mib,
+            ..AddProviderInput::default()
+        };
+        let removed = ProviderInput {
+            kind: Some("keyfile".to_owned()),
+            id: Some("keyfile-1".to_owned()),
+            ..ProviderInput::default()
+        };
+        let told = |change: &KeyringChange| match change {
+            KeyringChange::AddProvider(NewProvider::Shares { shares, threshold }) => format!("{threshold} of {shares}"),
+            KeyringChange::AddProvider(NewProvider::Passphrase { passphrase, memory_mib }) => {
+                format!("{passphrase:?} at {memory_mib:?}")
+            }
+            KeyringChange::AddProvider(NewProvider::Pkcs11 { create_key }) => format!("token, new key: {create_key}"),
+            other => other.subject(),
+        };
+        for (input, expected) in [
+            (ChangeKeyringInput { rotate_barrier: Some(Default::default()), ..Default::default() }, "new barrier term"),
+            (ChangeKeyringInput { rotate_root: Some(Default::default()), ..Default::default() }, "new root key"),
+            (
+                adding(AddProviderInput { keyfile: Some(Default::default()), ..Default::default() }),
+                "new keyfile provider",
+            ),
+            (adding(AddProviderInput { shares: Some(of_shares), ..Default::default() }), "3 of 5"),
+            (adding(of_passphrase(Some(0))), "Plaintext(6 bytes) at None"),
+            (adding(of_passphrase(Some(64))), "Plaintext(6 bytes) at Some(64)"),
+            (
+                adding(AddProviderInput {
+                    pkcs11: Some(api::cluster::Pkcs11Input { create_key: Some(true) }),
+                    ..Default::default()
+                }),
+                "token, new key: true",
+            ),
+            (
+                ChangeKeyringInput { remove_provider: Some(removed), ..Default::default() },
+                "removed keyfile provider keyfile-1",
+            ),
+        ] {
+            assert_eq!(told(&change(input).unwrap()), expected);
+        }
+    }
+
+    #[test]
+    fn credentials_are_taken_as_they_were_given() {
+        let share = CredentialInput { passphrase: None, share: Some(Plaintext::copy_from(b"CKS-7")) };
+        let taken = given(Some(vec![passphrase("horse"), share])).unwrap();
+        let [Given::Passphrase(passphrase), Given::Share(share)] = &taken[..] else { panic!("{taken:?}") };
+        assert_eq!((passphrase.expose_secret(), share.as_str()), (&b"horse"[..], "CKS-7"));
+        assert!(given(None).unwrap().is_empty());
+        let too_many = (0..=limits::CREDENTIALS_PER_REQUEST).map(|_| self::passphrase("horse")).collect();
+        for refused in [vec![CredentialInput::default()], too_many] {
+            assert_eq!(given(Some(refused)).unwrap_err().code, ErrorCode::Validation);
+        }
+    }
+
+    #[test]
+    fn a_change_that_is_none_or_two_is_refused() {
+        let unknown = ProviderInput { kind: Some("99".to_owned()), ..ProviderInput::default() };
+        let many = NewSharesInput { shares: Some(256), threshold: Some(3) };
+        for (input, text) in [
+            (ChangeKeyringInput::default(), "must not be null"),
+            (
+                ChangeKeyringInput {
+                    rotate_barrier: Some(Default::default()),
+                    rotate_root: Some(Default::default()),
+                    ..Default::default()
+                },
+                "must not be null",
+            ),
+            (adding(AddProviderInput::default()), "must not be null"),
+            (adding(AddProviderInput { shares: Some(many), ..Default::default() }), "there can be 255"),
+            (ChangeKeyringInput { remove_provider: Some(unknown), ..Default::default() }, "its kind is unknown"),
+        ] {
+            let refused = change(input).unwrap_err();
+            assert_eq!(refused.code, ErrorCode::Validation);
+            assert!(refused.message.contains(text), "{refused}");
+        }
+    }
+}

@@ -1,0 +1,234 @@
+//! LookupEvents, and the search that asks for more at once.
+
+use std::time::Duration;
+
+use api::audit::{LookupAttributeInput, LookupEventsInput, SearchEventsInput};
+use audit::{Attribute, Place, Search, Unavailable};
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use key_service::SealedKind;
+use types::{ApiError, ErrorCode, Namespace, Timestamp};
+
+use super::events::{Events, fitting};
+use crate::pipeline::authorize::{Action, Authorized, also_allowed};
+use crate::pipeline::macros::{no_resource, use_case};
+use crate::pipeline::{Read, View};
+
+/// Events of a page of LookupEvents, and its default.
+const PAGE: std::ops::RangeInclusive<i64> = 1..=50;
+/// Events of a page of SearchEvents.
+const LARGE_PAGE: std::ops::RangeInclusive<i64> = 1..=1_000;
+/// Events are found for so long. Source: AWS API reference, LookupEvents.
+const LOOKUP_TIME: Duration = Duration::from_hours(90 * 24);
+/// First byte of a token's binding, so that no token of another listing is good here.
+const BINDING: u8 = 48;
+/// Error code that stands for every error.
+const ANY_ERROR: &str = "*";
+
+/// A search, parsed.
+#[derive(Debug, Default)]
+pub(crate) struct EventsRequest {
+    attributes: Vec<Attribute>,
+    from: Option<Timestamp>,
+    until: Option<Timestamp>,
+    limit: usize,
+    next_token: Option<String>,
+    in_all_regions: bool,
+    of_all_accounts: bool,
+    /// Tells whether the request is for a category without events.
+    is_empty: bool,
+}
+
+no_resource!(EventsRequest);
+
+use_case! {
+    /// Finds events of the caller's account and region.
+    LookupEvents(LookupEventsInput => EventsRequest) -> Events = parse_lookup_events;
+}
+
+fn parse_lookup_events(input: LookupEventsInput, _: &Namespace) -> Result<EventsRequest, ApiError> {
+    let attributes = input.lookup_attributes.unwrap_or_default();
+    if attributes.len() > 1 {
+        let text = "You can specify one lookup attribute only.";
+        return Err(ApiError::new(ErrorCode::InvalidLookupAttributes, text));
+    }
+    let is_empty = match input.event_category.as_deref() {
+        None => false,
+        Some("insight") => true,
+        Some(_) => {
+            let text = "The only event category that can be asked for is insight.";
+            return Err(ApiError::new(ErrorCode::InvalidEventCategory, text));
+        }
+    };
+    Ok(EventsRequest {
+        limit: limit(input.max_results, &PAGE)?,
+        next_token: input.next_token,
+        is_empty,
+        ..request(attributes, input.start_time, input.end_time)?
+    })
+}
+
+use_case! {
+    /// Finds events by several attributes, of all regions and, for operators, of all accounts.
+    SearchEvents(SearchEventsInput => EventsRequest) -> Events = parse_search_events, action = LookupEvents;
+}
+
+fn parse_search_events(input: SearchEventsInput, _: &Namespace) -> Result<EventsRequest, ApiError> {
+    let mut request = request(input.lookup_attributes.unwrap_or_default(), input.start_time, input.end_time)?;
+    let error = input.error_code.map(|code| Attribute::ErrorCode(Some(code).filter(|code| code != ANY_ERROR)));
+    request.attributes.extend(error);
+    Ok(EventsRequest {
+        limit: limit(input.max_results, &LARGE_PAGE)?,
+        next_token: input.next_token,
+        in_all_regions: true,
+        of_all_accounts: input.all_accounts.unwrap_or_default(),
+        ..request
+    })
+}
+
+impl Read for LookupEvents {
+    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+        find(&request, view).await
+    }
+}
+
+impl Read for SearchEvents {
+    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+        if request.of_all_accounts {
+            also_allowed(view, Action::DescribeEvents, &*request)?;
+        }
+        find(&request, view).await
+    }
+}
+
+fn request(
+    attributes: Vec<LookupAttributeInput>,
+    from: Option<Timestamp>,
+    until: Option<Timestamp>,
+) -> Result<EventsRequest, ApiError> {
+    let unknown = |at: usize| {
+        let text = format!("The lookup attribute {} has a key or a value that there is not.", at + 1);
+        ApiError::new(ErrorCode::InvalidLookupAttributes, text)
+    };
+    let attributes = attributes.into_iter().enumerate();
+    let attributes = attributes.map(|(at, given)| attribute(given).ok_or_else(|| unknown(at)));
+    let attributes = attributes.collect::<Result<Vec<_>, ApiError>>()?;
+    if from.zip(until).is_some_and(|(from, until)| from > until) {
+        let text = "The start of the time range is after its end.";
+        return Err(ApiError::new(ErrorCode::InvalidTimeRange, text));
+    }
+    Ok(EventsRequest { attributes, from, until, ..EventsRequest::default() })
+}
+
+fn attribute(given: LookupAttributeInput) -> Option<Attribute> {
+    let value = given.attribute_value.filter(|value| (1..=2_000).contains(&value.chars().count()))?;
+    Some(match given.attribute_key?.as_str() {
+        "EventId" => Attribute::EventId(value),
+        "EventName" => Attribute::EventName(value),
+        "ReadOnly" => Attribute::ReadOnly(value.parse().ok()?),
+        "Username" => Attribute::Username(value),
+        "ResourceType" => Attribute::ResourceType(value),
+        "ResourceName" => Attribute::ResourceName(value),
+        "EventSource" => Attribute::EventSource(value),
+        "AccessKeyId" => Attribute::AccessKeyId(value),
+        _ => return None,
+    })
+}
+
+fn limit(given: Option<i64>, allowed: &std::ops::RangeInclusive<i64>) -> Result<usize, ApiError> {
+    let most = PAGE.end();
+    let limit = usize::try_from(given.unwrap_or(*most)).ok();
+    limit.filter(|_| given.is_none_or(|given| allowed.contains(&given))).ok_or_else(|| {
+        let text = format!("MaxResults must be between {} and {}.", allowed.start(), allowed.end());
+        ApiError::new(ErrorCode::InvalidMaxResults, text)
+    })
+}
+
+async fn find(request: &EventsRequest, view: &View<'_>) -> Result<Events, ApiError> {
+    let binding = binding(request, view);
+    let before = request.next_token.as_deref().map(|token| opened(view, &binding, token)).transpose()?;
+    if request.is_empty {
+        return Ok(Events { events: Vec::new(), next_token: None });
+    }
+    let earliest = view.now.as_millis().saturating_sub(u64::try_from(LOOKUP_TIME.as_millis()).unwrap_or(u64::MAX));
+    let search = Search {
+        account: (!request.of_all_accounts).then_some(view.namespace.account),
+        region: (!request.in_all_regions).then(|| view.namespace.region.as_str().to_owned()),
+        attributes: request.attributes.clone(),
+        from: request.from.unwrap_or_default().max(Timestamp::from_millis(earliest)),
+        until: request.until.map_or(Timestamp::from_millis(u64::MAX), end_of_second),
+        before,
+        limit: request.limit,
+    };
+    let found = tokio::time::timeout_at(view.deadline.into(), view.recording.trail.find(&search)).await;
+    let page = found
+        .map_err(|_| unreadable(&Unavailable("the search took too long".to_owned())))?
+        .map_err(|error| unreadable(&error))?;
+    let (events, next) = fitting(page);
+    Ok(Events { events, next_token: next.map(|place| sealed(view, &binding, place)) })
+}
+
+/// End of a range of time. Events show whole seconds, and so do most clients.
+fn end_of_second(end: Timestamp) -> Timestamp {
+    if end.as_millis().is_multiple_of(1_000) { end.plus(Duration::from_millis(999)) } else { end }
+}
+
+fn unreadable(reason: &Unavailable) -> ApiError {
+    ApiError::new(ErrorCode::ServiceUnavailable, format!("The audit trail cannot be read: {reason}."))
+}
+
+/// Bytes of a search that its tokens are bound to. The size of a page may change.
+fn binding(request: &EventsRequest, view: &View<'_>) -> Vec<u8> {
+    let EventsRequest { attributes, from, until, in_all_regions, of_all_accounts, .. } = request;
+    let mut bytes = vec![BINDING, u8::from(*in_all_regions), u8::from(*of_all_accounts)];
+    let mut put = |text: &str| {
+        bytes.extend_from_slice(&(text.len() as u64).to_le_bytes());
+        bytes.extend_from_slice(text.as_bytes());
+    };
+    put(&view.principal.arn());
+    put(&view.namespace.account.to_string());
+    put(view.namespace.region.as_str());
+    for moment in [from, until] {
+        put(&moment.map(|moment| moment.as_millis().to_string()).unwrap_or_default());
+    }
+    for attribute in attributes {
+        let (key, value) = named(attribute);
+        put(key);
+        put(value);
+    }
+    bytes
+}
+
+fn named(attribute: &Attribute) -> (&'static str, &str) {
+    match attribute {
+        Attribute::EventId(value) => ("EventId", value),
+        Attribute::EventName(value) => ("EventName", value),
+        Attribute::ReadOnly(value) => ("ReadOnly", if *value { "true" } else { "false" }),
+        Attribute::Username(value) => ("Username", value),
+        Attribute::ResourceType(value) => ("ResourceType", value),
+        Attribute::ResourceName(value) => ("ResourceName", value),
+        Attribute::EventSource(value) => ("EventSource", value),
+        Attribute::AccessKeyId(value) => ("AccessKeyId", value),
+        Attribute::ErrorCode(code) => ("ErrorCode", code.as_deref().unwrap_or(ANY_ERROR)),
+    }
+}
+
+/// The token of a place in a search.
+fn sealed(view: &View<'_>, binding: &[u8], place: Place) -> String {
+    let place = [place.time.as_millis(), place.node, place.sequence].map(u64::to_le_bytes).concat();
+    URL_SAFE_NO_PAD.encode(view.barrier.seal(SealedKind::NextToken, binding, &place))
+}
+
+/// The place that a token of this search stands for.
+fn opened(view: &View<'_>, binding: &[u8], token: &str) -> Result<Place, ApiError> {
+    let place = || {
+        let sealed = URL_SAFE_NO_PAD.decode(token).ok()?;
+        let opened = view.barrier.open(SealedKind::NextToken, binding, &sealed).ok()?;
+        let (numbers, []) = opened.as_chunks::<8>() else { return None };
+        let &[time, node, sequence] = numbers else { return None };
+        let [time, node, sequence] = [time, node, sequence].map(u64::from_le_bytes);
+        Some(Place { time: Timestamp::from_millis(time), node, sequence })
+    };
+    let text = "The pagination token is not valid for this search.";
+    place().ok_or_else(|| ApiError::new(ErrorCode::InvalidNextToken, text))
+}

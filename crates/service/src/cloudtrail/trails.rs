@@ -1,0 +1,210 @@
+//! The one trail that there is, for tools that check an account of AWS: it covers everything and is always on.
+
+use api::answers;
+use api::audit::{DescribeTrailsInput, GetEventSelectorsInput, GetTrailInput, GetTrailStatusInput, ListTrailsInput};
+use types::{ApiError, ErrorCode, Timestamp};
+
+use crate::cloudwatch::LOG_GROUP;
+use crate::pipeline::authorize::{Authorized, Object, Target};
+use crate::pipeline::macros::{no_resource, use_case};
+use crate::pipeline::validate::Constraints;
+use crate::pipeline::{Read, View};
+
+/// Name of the trail.
+const NAME: &str = "conclave";
+/// Characters of a trail's name or ARN.
+const NAME_CHARS: std::ops::RangeInclusive<usize> = 1..=2_048;
+
+/// A request for all trails, or for those of these names.
+#[derive(Debug)]
+pub(crate) struct TrailsRequest {
+    names: Vec<String>,
+}
+
+/// A request for one trail.
+#[derive(Debug)]
+pub(crate) struct TrailRequest {
+    given: String,
+}
+
+no_resource!(TrailsRequest);
+
+impl Target for TrailRequest {
+    fn resource(&self) -> Option<&str> {
+        Some(&self.given)
+    }
+
+    fn object<'v>(&'v self, view: &'v View<'_>) -> Object<'v> {
+        Object::Named { arn: arn(view).into(), tags: &[] }
+    }
+}
+
+impl TrailRequest {
+    fn parse(path: &str, given: Option<String>) -> Result<Self, ApiError> {
+        let mut constraints = Constraints::default();
+        let given = constraints.required(path, given, NAME_CHARS);
+        constraints.finish()?;
+        Ok(Self { given })
+    }
+
+    /// The trail's ARN.
+    ///
+    /// # Errors
+    /// TrailNotFound for every other trail.
+    fn found(&self, view: &View<'_>) -> Result<String, ApiError> {
+        let arn = arn(view);
+        if [NAME, arn.as_str()].contains(&self.given.as_str()) {
+            return Ok(arn);
+        }
+        let text = format!("Unknown trail: {} for the user: {}", self.given, view.namespace.account);
+        Err(ApiError::new(ErrorCode::TrailNotFound, text))
+    }
+}
+
+fn arn(view: &View<'_>) -> String {
+    format!("arn:aws:cloudtrail:{}:{}:trail/{NAME}", home_region(view), view.namespace.account)
+}
+
+fn home_region(view: &View<'_>) -> String {
+    view.regions.first().unwrap_or(&view.namespace.region).as_str().to_owned()
+}
+
+/// The trail as answers describe it.
+pub(crate) struct Trail {
+    arn: String,
+    home_region: String,
+    log_group_arn: String,
+}
+
+impl Trail {
+    fn of(view: &View<'_>) -> Self {
+        let (region, account) = (home_region(view), view.namespace.account);
+        let log_group_arn = format!("arn:aws:logs:{region}:{account}:log-group:{LOG_GROUP}:*");
+        Self { arn: arn(view), home_region: region, log_group_arn }
+    }
+}
+
+/// ListTrails' answer.
+pub(crate) struct ListedTrails {
+    trails: Vec<ListedTrail>,
+}
+
+struct ListedTrail(Trail);
+
+/// DescribeTrails' answer.
+pub(crate) struct DescribedTrails {
+    trails: Vec<Trail>,
+}
+
+/// GetTrail's answer.
+pub(crate) struct FoundTrail {
+    trail: Trail,
+}
+
+/// GetTrailStatus' answer.
+pub(crate) struct TrailStatus {
+    latest_delivery: Timestamp,
+}
+
+/// GetEventSelectors' answer.
+pub(crate) struct EventSelectors {
+    arn: String,
+    selectors: Vec<EverySelector>,
+}
+
+/// The selector of all events.
+struct EverySelector;
+
+answers! {
+    ListedTrails: |listed| {
+        "Trails": listed.trails,
+    }
+    ListedTrail: |listed| {
+        "TrailARN": listed.0.arn,
+        "Name": NAME,
+        "HomeRegion": listed.0.home_region,
+    }
+    DescribedTrails: |described| {
+        "trailList": described.trails,
+    }
+    FoundTrail: |found| {
+        "Trail": found.trail,
+    }
+    Trail: |trail| {
+        "Name": NAME,
+        "S3BucketName": "",
+        "IncludeGlobalServiceEvents": true,
+        "IsMultiRegionTrail": true,
+        "HomeRegion": trail.home_region,
+        "TrailARN": trail.arn,
+        "LogFileValidationEnabled": true,
+        "HasCustomEventSelectors": false,
+        "HasInsightSelectors": false,
+        "IsOrganizationTrail": false,
+        "CloudWatchLogsLogGroupArn": trail.log_group_arn,
+    }
+    TrailStatus: |status| {
+        "IsLogging": true,
+        "LatestDeliveryTime": status.latest_delivery,
+        "LatestCloudWatchLogsDeliveryTime": status.latest_delivery,
+    }
+    EventSelectors: |found| {
+        "TrailARN": found.arn,
+        "EventSelectors": found.selectors,
+    }
+    EverySelector: |_selector| {
+        "ReadWriteType": "All",
+        "IncludeManagementEvents": true,
+        aws "DataResources": Vec::<String>::new(),
+        "ExcludeManagementEventSources": Vec::<String>::new(),
+    }
+}
+
+use_case! {
+    /// Lists the trail.
+    ListTrails(ListTrailsInput => TrailsRequest) -> ListedTrails = |_, _| Ok(TrailsRequest { names: Vec::new() });
+    /// Describes the trail, unless others are asked for.
+    DescribeTrails(DescribeTrailsInput => TrailsRequest) -> DescribedTrails
+        = |input, _| Ok(TrailsRequest { names: input.trail_name_list.unwrap_or_default() });
+    /// Describes the trail.
+    GetTrail(GetTrailInput => TrailRequest) -> FoundTrail = |input, _| TrailRequest::parse("name", input.name);
+    /// Tells that the trail is on.
+    GetTrailStatus(GetTrailStatusInput => TrailRequest) -> TrailStatus
+        = |input, _| TrailRequest::parse("name", input.name);
+    /// Tells that the trail has all events.
+    GetEventSelectors(GetEventSelectorsInput => TrailRequest) -> EventSelectors
+        = |input, _| TrailRequest::parse("trailName", input.trail_name);
+}
+
+impl Read for ListTrails {
+    async fn act(_: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+        Ok(ListedTrails { trails: vec![ListedTrail(Trail::of(view))] })
+    }
+}
+
+impl Read for DescribeTrails {
+    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+        let trail = Trail::of(view);
+        let is_meant =
+            request.names.is_empty() || request.names.iter().any(|name| [NAME, &trail.arn].contains(&&**name));
+        Ok(DescribedTrails { trails: if is_meant { vec![trail] } else { Vec::new() } })
+    }
+}
+
+impl Read for GetTrail {
+    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+        request.found(view).map(|_| FoundTrail { trail: Trail::of(view) })
+    }
+}
+
+impl Read for GetTrailStatus {
+    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+        request.found(view).map(|_| TrailStatus { latest_delivery: view.now })
+    }
+}
+
+impl Read for GetEventSelectors {
+    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+        request.found(view).map(|arn| EventSelectors { arn, selectors: vec![EverySelector] })
+    }
+}

@@ -1,0 +1,209 @@
+//! The leader's loop that evaluates alarms.
+//!
+//! The loop keeps nothing a new leader needs. An evaluation proposes only a change, and the change names the version
+//! of the alarm that it was decided on.
+//!
+//! Each region of each account is evaluated by a task of its own, in turns of limited work. Accounts share the worker
+//! threads and the proposals in flight fairly, so expensive alarms delay only their owner.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
+
+use ::monitoring::{AlarmGraph, NewState, OverBudget, RuleCache, evaluate, evaluated_through};
+use consensus::Replica;
+use futures_util::future::join_all;
+use state::{Alarm, AlarmState, Command, EditAlarms, Monitoring, State, Watched};
+use tasks::{FairPool, PoolLimits};
+use tokio::task::{self, JoinSet};
+use types::{AccountId, Namespace, Steps, Timestamp, limits};
+
+use super::propose;
+use super::topic_policy::state_edit;
+use super::workers::Workers;
+use crate::pipeline::Door;
+use crate::pipeline::replicated::Replicated;
+
+const LOOK_EVERY: Duration = Duration::from_millis(500);
+/// Steps for evaluating one alarm.
+const ALARM_STEPS: u64 = limits::REQUEST_STEPS;
+/// Steps and changes after which a region gives up its worker thread.
+const TURN_STEPS: u64 = 1 << 26;
+const TURN_CHANGES: usize = 32;
+/// Changes in flight. Each region has at most [`TURN_CHANGES`] waiters.
+const PROPOSALS: PoolLimits = PoolLimits { capacity: 32, share_percent: 50, waiters: usize::MAX };
+const OVER_BUDGET: &str = "Insufficient Data: evaluating the alarm exceeds its step budget. Use fewer periods, or a \
+                           statistic other than a percentile.";
+
+/// Changes whenever an alarm of a region is created, modified or deleted.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+struct Version {
+    alarms: usize,
+    last_change: u64,
+}
+
+/// The start of a region's last evaluation whose changes were all committed.
+#[derive(Clone, Copy, Default)]
+struct Evaluated {
+    version: Version,
+    at: Timestamp,
+}
+
+/// The resources that the tasks of all regions share.
+struct Evaluator {
+    door: Weak<Door<Replica>>,
+    rules: Arc<RuleCache>,
+    workers: Workers,
+    proposals: FairPool<AccountId>,
+}
+
+/// The evaluations of one period of leadership. Dropping it aborts those in progress.
+#[derive(Default)]
+struct Schedule {
+    evaluated: BTreeMap<Namespace, Evaluated>,
+    tasks: JoinSet<Option<Evaluated>>,
+    running: HashMap<task::Id, Namespace>,
+}
+
+/// Works until the service is gone, whenever this node leads.
+pub(super) async fn run(door: Weak<Door<Replica>>, rules: Arc<RuleCache>) {
+    let evaluator =
+        Arc::new(Evaluator { door, rules, workers: Workers::for_leader(), proposals: FairPool::new(PROPOSALS) });
+    let mut schedule = Schedule::default();
+    loop {
+        tokio::time::sleep(LOOK_EVERY).await;
+        let Some(door) = evaluator.door.upgrade() else { return };
+        if door.replicated.leading_term().is_none() {
+            schedule = Schedule::default();
+            continue;
+        }
+        schedule.collect_finished();
+        let (published, now) = (door.replicated.local_state(), door.clock.now());
+        let evaluated = schedule.evaluated.clone();
+        let Ok(regions) = tasks::blocking(move || survey(&published.state, &evaluated, now)).await else { continue };
+        schedule.start(regions, &evaluator);
+    }
+}
+
+impl Schedule {
+    fn collect_finished(&mut self) {
+        while let Some(finished) = self.tasks.try_join_next_with_id() {
+            let (id, evaluated) = finished.unwrap_or_else(|error| (error.id(), None));
+            self.evaluated.extend(self.running.remove(&id).zip(evaluated));
+        }
+    }
+
+    /// Starts a task for each region that is due and has none.
+    fn start(&mut self, mut regions: BTreeMap<Namespace, bool>, evaluator: &Arc<Evaluator>) {
+        self.evaluated.retain(|home, _| regions.contains_key(home));
+        for home in self.running.values() {
+            regions.remove(home);
+        }
+        for (home, _) in regions.into_iter().filter(|(_, is_due)| *is_due) {
+            let last = self.evaluated.get(&home).copied().unwrap_or_default().at;
+            let task = self.tasks.spawn(evaluator.clone().evaluate_region(home.clone(), last));
+            self.running.insert(task.id(), home);
+        }
+    }
+}
+
+/// Returns the regions of open accounts that have alarms, and whether each is due.
+fn survey(state: &State, evaluated: &BTreeMap<Namespace, Evaluated>, now: Timestamp) -> BTreeMap<Namespace, bool> {
+    let (all, mut regions) = (state.monitoring(), BTreeMap::new());
+    let mut homes: Vec<&Namespace> = all.all_alarms().map(|alarm| &alarm.home).collect();
+    homes.dedup();
+    for home in homes.into_iter().filter(|home| state.is_open(home.account)) {
+        let last = evaluated.get(home).copied().unwrap_or_default();
+        let have_changed = version(all, home) != last.version;
+        regions.insert(home.clone(), all.alarms_from(home, "").any(|alarm| is_due(alarm, last.at, now, have_changed)));
+    }
+    regions
+}
+
+fn version(all: &Monitoring, home: &Namespace) -> Version {
+    all.alarms_from(home, "").fold(Version::default(), |version, alarm| Version {
+        alarms: version.alarms + 1,
+        last_change: version.last_change.max(alarm.changed_at),
+    })
+}
+
+/// Returns whether an alarm has something new to look at. A state that was set by hand stays until a period ends.
+fn is_due(alarm: &Alarm, last: Timestamp, now: Timestamp, have_changed: bool) -> bool {
+    match &alarm.terms.watched {
+        Watched::Metric(watch) => {
+            // A leader whose clock was ahead must not silence the alarm until that time has come.
+            let before = [last, alarm.status.updated].into_iter().filter(|at| *at <= now).max().unwrap_or_default();
+            evaluated_through(watch, now) > evaluated_through(watch, before)
+        }
+        Watched::Rule(_) => have_changed,
+    }
+}
+
+impl Evaluator {
+    /// Evaluates the alarms of a region that became due after `last`; `None` if that has to be repeated.
+    async fn evaluate_region(self: Arc<Self>, home: Namespace, last: Timestamp) -> Option<Evaluated> {
+        let door = self.door.upgrade()?;
+        let at = door.clock.now();
+        let published = door.replicated.read_barrier(Instant::now() + limits::REQUEST_DEADLINE).await.ok()?;
+        let version = version(published.state.monitoring(), &home);
+        drop(published);
+        let (mut from, mut is_complete) = (Some(Arc::<str>::from("")), true);
+        while let Some(name) = from {
+            let (node, rules, region) = (door.clone(), self.rules.clone(), home.clone());
+            // Each turn reads the current state, so that a slow region does not keep an old one alive.
+            let turn = self.workers.run(home.account, move || {
+                let (published, now) = (node.replicated.local_state(), node.clock.now());
+                take_turn(published.state.monitoring(), &rules, (&region, &name), last, now)
+            });
+            let Turn { changes, next } = turn.await.ok()?;
+            let committed = join_all(changes.into_iter().map(|change| self.commit(&door, home.account, change))).await;
+            (from, is_complete) = (next, is_complete && !committed.contains(&false));
+        }
+        is_complete.then_some(Evaluated { version, at })
+    }
+
+    async fn commit(&self, door: &Door<Replica>, account: AccountId, change: Command) -> bool {
+        let Ok(_permit) = self.proposals.acquire(account).await else { return false };
+        propose(door, change).await
+    }
+}
+
+struct Turn {
+    changes: Vec<Command>,
+    /// The name of the alarm at which the region's next turn starts.
+    next: Option<Arc<str>>,
+}
+
+/// Evaluates the due alarms of a region from a name on, until the turn is over.
+fn take_turn(
+    all: &Monitoring,
+    rules: &RuleCache,
+    (home, from): (&Namespace, &str),
+    last: Timestamp,
+    now: Timestamp,
+) -> Turn {
+    let turn = Steps::new(TURN_STEPS);
+    let (graph, mut changes) = (AlarmGraph::new(all, home, rules, &turn), Vec::new());
+    for alarm in all.alarms_from(home, from).filter(|alarm| is_due(alarm, last, now, true)) {
+        if turn.are_spent() || changes.len() >= TURN_CHANGES {
+            return Turn { changes, next: Some(alarm.name.clone()) };
+        }
+        let steps = Steps::new(ALARM_STEPS);
+        let result = match &alarm.terms.watched {
+            Watched::Metric(watch) => evaluate(all, alarm, watch, now, &steps),
+            Watched::Rule(_) => graph.evaluate(&alarm.name, &steps),
+        };
+        turn.take(ALARM_STEPS - steps.left());
+        if let Some(next) = result.unwrap_or_else(|OverBudget| over_budget(alarm)) {
+            let edits = vec![state_edit(all, alarm, next, now, &turn)];
+            changes.push(Command::EditAlarms(EditAlarms { home: home.clone(), edits }));
+        }
+    }
+    Turn { changes, next: None }
+}
+
+/// Returns the state that tells an alarm's owner about an exhausted budget, unless the alarm already has it.
+fn over_budget(alarm: &Alarm) -> Option<NewState> {
+    let next = NewState { value: AlarmState::InsufficientData, reason: OVER_BUDGET.to_owned(), data: None };
+    (*alarm.status.reason != *next.reason).then_some(next)
+}

@@ -1,0 +1,259 @@
+//! Operations that change alarms.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use ::monitoring::{COMPARISONS, MISSING_DATA, NewState, STATES, Statistic, check_can_fire};
+use api::monitoring::{
+    DeleteAlarmsInput, DisableAlarmActionsInput, EnableAlarmActionsInput, PutCompositeAlarmInput, PutMetricAlarmInput,
+    SetAlarmStateInput,
+};
+use state::{Alarm, AlarmChange, AlarmEdit, AlarmTerms, Command, EditAlarms, MetricWatch, NewAlarm, Topic, Watched};
+use types::{AccountId, ApiError, ErrorCode, Namespace, Region};
+
+use super::composite_rules::{changed_parents, check_rule, check_unreferenced};
+use super::targets::{On, Subject};
+use super::topic_policy::state_edits;
+use super::topics::is_topic_name;
+use super::validate::{self, NAME, refused};
+use crate::pipeline::View;
+use crate::pipeline::authorize::{Action, also_allowed, may_tag};
+use crate::pipeline::macros::changes;
+use crate::pipeline::validate::Constraints;
+
+/// Actions for one state.
+const ACTIONS: usize = 5;
+/// Alarms that one request names.
+pub(super) const NAMES: usize = 100;
+const HOUR: i64 = 60 * 60;
+
+changes! {
+    type Change = Option<Command>;
+
+    /// Makes an alarm on a metric, or replaces all of one but its state and its tags.
+    PutMetricAlarm(PutMetricAlarmInput => On<AlarmTerms>) -> () = metric_alarm, change = put;
+    /// The same for an alarm on other alarms.
+    PutCompositeAlarm(PutCompositeAlarmInput => On<AlarmTerms>) -> () = composite_alarm, change = put;
+    /// Gives an alarm a state until its next evaluation. Its actions run.
+    SetAlarmState(SetAlarmStateInput => On<NewState>) -> () = new_state, change = set_state;
+    /// Lets alarms tell their topics.
+    EnableAlarmActions(EnableAlarmActionsInput => Named) -> () = |input, home| named(input.alarm_names, home),
+        change = |request, view| enable(request, view, Action::EnableAlarmActions, true);
+    /// Keeps alarms from telling their topics.
+    DisableAlarmActions(DisableAlarmActionsInput => Named) -> () = |input, home| named(input.alarm_names, home),
+        change = |request, view| enable(request, view, Action::DisableAlarmActions, false);
+    /// Deletes the known ones among some alarms.
+    DeleteAlarms(DeleteAlarmsInput => Named) -> () = |input, home| named(input.alarm_names, home), change = delete;
+}
+
+/// A request on several alarms. The first one is its subject.
+type Named = On<Vec<Subject>>;
+
+/// The members that both kinds of alarms have.
+struct Common {
+    name: Option<String>,
+    description: Option<String>,
+    actions_enabled: Option<bool>,
+    /// The actions of OK, ALARM and INSUFFICIENT_DATA.
+    actions: [Option<Vec<String>>; 3],
+    tags: Option<Vec<crate::secrets::messages::TagInput>>,
+}
+
+impl Common {
+    fn with(self, watched: Watched, home: &Namespace) -> Result<On<AlarmTerms>, ApiError> {
+        let mut constraints = Constraints::default();
+        let name = constraints.required("alarmName", self.name, NAME);
+        let description = constraints.text("alarmDescription", self.description, 0..=1_024).map(Into::into);
+        for (path, actions) in ["oKActions", "alarmActions", "insufficientDataActions"].into_iter().zip(&self.actions) {
+            constraints.members(path, actions.as_ref().map(Vec::len), 0..=ACTIONS);
+        }
+        constraints.finish()?;
+        if name.chars().any(char::is_control) {
+            return Err(refused("The name of an alarm has no control characters."));
+        }
+        let [ok, alarm, unknown] = self.actions.map(|actions| topics(actions.unwrap_or_default(), home));
+        let terms = AlarmTerms {
+            description,
+            actions_enabled: self.actions_enabled.unwrap_or(true),
+            ok_actions: ok?,
+            alarm_actions: alarm?,
+            insufficient_data_actions: unknown?,
+            watched,
+        };
+        Ok(On { tags: validate::tags(self.tags)?, ..Subject::alarm(home, &name).with(terms) })
+    }
+}
+
+/// Validates and deduplicates the actions of a state. As on AWS, a topic does not have to exist yet.
+fn topics(actions: Vec<String>, home: &Namespace) -> Result<Vec<Arc<str>>, ApiError> {
+    let is_topic = |action: &String| match action.splitn(6, ':').collect::<Vec<_>>()[..] {
+        ["arn", "aws", "sns", region, account, name] => {
+            Region::parse(region).is_ok() && account.parse::<AccountId>().is_ok() && is_topic_name(name)
+        }
+        _ => false,
+    };
+    if !actions.iter().all(is_topic) {
+        return Err(refused("An action is the ARN of a topic: arn:aws:sns:REGION:ACCOUNT:NAME."));
+    }
+    let own = Topic::arn_of(home, "");
+    if !actions.iter().all(|action| action.starts_with(&own)) {
+        return Err(refused(format!("An alarm can notify only topics in its own account and region: {own}NAME.")));
+    }
+    let mut seen = BTreeSet::new();
+    Ok(actions.into_iter().map(Arc::from).filter(|action: &Arc<str>| seen.insert(action.clone())).collect())
+}
+
+fn metric_alarm(input: PutMetricAlarmInput, home: &Namespace) -> Result<On<AlarmTerms>, ApiError> {
+    if input.metrics.is_some_and(|queries| !queries.is_empty()) {
+        return Err(refused("Metrics is not supported. Name one metric with Namespace and MetricName."));
+    }
+    let mut constraints = Constraints::default();
+    let metric = validate::metric(&mut constraints, "", (input.namespace, input.metric_name), input.dimensions);
+    let named = constraints.one_of("statistic", input.statistic.as_deref(), &Statistic::NAMED);
+    let comparison = constraints.one_of("comparisonOperator", input.comparison_operator.as_deref(), &COMPARISONS);
+    let missing_data = constraints.one_of("treatMissingData", input.treat_missing_data.as_deref(), &MISSING_DATA);
+    let few_samples = input.evaluate_low_sample_count_percentile.as_deref();
+    let ignores_few_samples =
+        constraints.one_of("evaluateLowSampleCountPercentile", few_samples, &[("evaluate", false), ("ignore", true)]);
+    let unit = validate::unit(&mut constraints, "unit", input.unit.as_deref());
+    let mut count = |path: &str, given: Option<i64>| constraints.number(path, given, 1..=i32::MAX.into());
+    let (period, periods) = (count("period", input.period), count("evaluationPeriods", input.evaluation_periods));
+    let needed = count("datapointsToAlarm", input.datapoints_to_alarm);
+    constraints.finish()?;
+
+    let statistic = match (named, input.extended_statistic) {
+        (Some(named), None) => named.to_string(),
+        (None, Some(text)) => validate::percentile(&text).map(|_| text).map_err(|error| refused(error.message))?,
+        _ => return Err(refused("Exactly one of Statistic and ExtendedStatistic must be given.")),
+    };
+    let threshold = input.threshold.filter(|threshold| threshold.is_finite());
+    let (Some(period), Some(periods), Some(threshold), Some(comparison)) = (period, periods, threshold, comparison)
+    else {
+        return Err(refused("Period, EvaluationPeriods, ComparisonOperator and a finite Threshold must be given."));
+    };
+    check_periods(period, periods, needed)?;
+    let small = |number: i64| u32::try_from(number).unwrap_or(u32::MAX);
+    let watch = MetricWatch {
+        metric,
+        statistic: statistic.into(),
+        unit,
+        period_seconds: small(period),
+        evaluation_periods: small(periods),
+        datapoints_to_alarm: needed.map(small),
+        threshold: format!("{threshold:?}").into(),
+        comparison,
+        missing_data,
+        ignores_few_samples,
+    };
+    check_can_fire(&watch).map_err(|cause| refused(format!("The alarm can never fire: {cause}.")))?;
+    let common = Common {
+        name: input.alarm_name,
+        description: input.alarm_description,
+        actions_enabled: input.actions_enabled,
+        actions: [input.ok_actions, input.alarm_actions, input.insufficient_data_actions],
+        tags: input.tags,
+    };
+    common.with(Watched::Metric(Arc::new(watch)), home)
+}
+
+/// Source: CloudWatch API reference, PutMetricAlarm.
+fn check_periods(period: i64, periods: i64, needed: Option<i64>) -> Result<(), ApiError> {
+    if ![10, 20, 30].contains(&period) && period % 60 != 0 {
+        return Err(refused("Period must be 10, 20, 30 or a multiple of 60"));
+    }
+    let most = if period < HOUR { 24 * HOUR } else { 7 * 24 * HOUR };
+    if period * periods > most {
+        return Err(refused(format!("EvaluationPeriods * Period must be at most {most} for this period.")));
+    }
+    if needed.is_some_and(|needed| needed > periods) {
+        return Err(refused("DatapointsToAlarm must be at most EvaluationPeriods."));
+    }
+    Ok(())
+}
+
+fn composite_alarm(input: PutCompositeAlarmInput, home: &Namespace) -> Result<On<AlarmTerms>, ApiError> {
+    let mut constraints = Constraints::default();
+    let rule = constraints.required("alarmRule", input.alarm_rule, 1..=10_240);
+    constraints.finish()?;
+    if input.actions_suppressor.is_some() {
+        return Err(refused("ActionsSuppressor is not supported. Add AND NOT ALARM(name) to the rule."));
+    }
+    let common = Common {
+        name: input.alarm_name,
+        description: input.alarm_description,
+        actions_enabled: input.actions_enabled,
+        actions: [input.ok_actions, input.alarm_actions, input.insufficient_data_actions],
+        tags: input.tags,
+    };
+    common.with(Watched::Rule(rule.into()), home)
+}
+
+fn put(request: &On<AlarmTerms>, view: &View<'_>) -> Result<Option<Command>, ApiError> {
+    let (name, known) = (request.subject.name.clone(), request.subject.find_alarm(view));
+    if known.is_none() {
+        may_tag(view, Action::TagAlarm, &request.tags, request)?;
+    }
+    if known.is_some_and(|known| known.is_composite() != matches!(request.asked.watched, Watched::Rule(_))) {
+        return Err(refused("An alarm of the other type has this name."));
+    }
+    if let Watched::Rule(rule) = &request.asked.watched {
+        check_rule(rule, &name, view)?;
+    }
+    let change = AlarmChange::Put(NewAlarm { terms: request.asked.clone(), tags: request.tags.clone() });
+    Ok(edit(view, vec![AlarmEdit { name, decided_on: known.map_or(0, |known| known.changed_at), change }]))
+}
+
+fn new_state(input: SetAlarmStateInput, home: &Namespace) -> Result<On<NewState>, ApiError> {
+    let mut constraints = Constraints::default();
+    let name = constraints.required("alarmName", input.alarm_name, NAME);
+    let value = constraints.one_of("stateValue", input.state_value.as_deref(), &STATES);
+    let reason = constraints.required("stateReason", input.state_reason, 0..=1_023);
+    let data = constraints.text("stateReasonData", input.state_reason_data, 0..=4_000);
+    constraints.finish()?;
+    if data.as_ref().is_some_and(|data| !data.is_empty() && serde_json::from_str::<serde_json::Value>(data).is_err()) {
+        return Err(refused("StateReasonData is not JSON."));
+    }
+    let value = value.ok_or_else(|| validate::missing("StateValue"))?;
+    Ok(Subject::alarm(home, &name).with(NewState { value, reason, data }))
+}
+
+fn set_state(request: &On<NewState>, view: &View<'_>) -> Result<Option<Command>, ApiError> {
+    // AWS sends no message.
+    let alarm = request.subject.find_alarm(view).ok_or_else(|| ApiError::new(ErrorCode::NotFound, ""))?;
+    // Composite alarms follow in the same change, so that they miss no state that lasts only a moment.
+    let parents = changed_parents(alarm, request.asked.value, view);
+    let changes = [(alarm.clone(), request.asked.clone())].into_iter().chain(parents);
+    Ok(edit(view, state_edits(changes, view)))
+}
+
+fn named(names: Option<Vec<String>>, home: &Namespace) -> Result<Named, ApiError> {
+    let (mut constraints, names) = (Constraints::default(), names.unwrap_or_default());
+    constraints.members("alarmNames", Some(names.len()), 0..=NAMES);
+    constraints.each("alarmNames", &names, NAME, None);
+    constraints.finish()?;
+    let names: BTreeSet<String> = names.into_iter().collect();
+    let first = Subject::alarm(home, names.first().map_or("*", String::as_str));
+    Ok(first.with(names.iter().map(|name| Subject::alarm(home, name)).collect()))
+}
+
+/// The known alarms of a request, if the caller may act on all that it names.
+fn known<'v>(request: &Named, view: &'v View<'_>, action: Action) -> Result<Vec<&'v Arc<Alarm>>, ApiError> {
+    request.asked.iter().try_for_each(|subject| also_allowed(view, action, subject))?;
+    Ok(request.asked.iter().filter_map(|subject| subject.find_alarm(view)).collect())
+}
+
+fn enable(request: &Named, view: &View<'_>, action: Action, is_on: bool) -> Result<Option<Command>, ApiError> {
+    let changed = known(request, view, action)?.into_iter().filter(|alarm| alarm.terms.actions_enabled != is_on);
+    Ok(edit(view, changed.map(|alarm| alarm.edit(AlarmChange::EnableActions(is_on))).collect()))
+}
+
+fn delete(request: &Named, view: &View<'_>) -> Result<Option<Command>, ApiError> {
+    let gone = known(request, view, Action::DeleteAlarms)?;
+    check_unreferenced(&gone, view)?;
+    Ok(edit(view, gone.iter().map(|alarm| alarm.edit(AlarmChange::Delete)).collect()))
+}
+
+/// The command for some edits; `None` for none.
+pub(super) fn edit(view: &View<'_>, edits: Vec<AlarmEdit>) -> Option<Command> {
+    (!edits.is_empty()).then(|| Command::EditAlarms(EditAlarms { home: view.namespace.clone(), edits }))
+}

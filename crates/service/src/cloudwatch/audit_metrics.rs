@@ -1,0 +1,77 @@
+//! The loop that counts a node's audit records into metrics and usage.
+//!
+//! Each node counts its own records. The leader also counts its copies of the records of nodes that have left the
+//! cluster. A node that is down counts what it owes when it is back.
+
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use ::monitoring::{FilterBudgets, Tally};
+use audit::{Trail, Unavailable};
+use consensus::Replica;
+use state::{Command, CountRecords};
+use types::NodeId;
+
+use super::propose;
+use crate::pipeline::Door;
+use crate::pipeline::replicated::Replicated;
+
+/// Pause between two reports. Alarms wait for longer than that before they look at a period.
+const COUNT_EVERY: Duration = Duration::from_secs(10);
+/// Records of one report.
+const RECORDS_AT_ONCE: u64 = 1_000_000;
+
+/// Works until the service is gone.
+pub(super) async fn run(door: Weak<Door<Replica>>) {
+    loop {
+        tokio::time::sleep(COUNT_EVERY).await;
+        let Some(door) = door.upgrade() else { return };
+        let (own, members) = (door.replicated.id(), door.replicated.members());
+        let is_leader = door.replicated.leading_term().is_some();
+        for (node, end) in door.recording.trail.ends() {
+            if node == own || is_leader && !members.contains_key(&node) {
+                count(&door, node, end).await;
+            }
+        }
+    }
+}
+
+/// Reports the records of a node up to `end`, unless something fails. The next turn goes on where the state is.
+pub(crate) async fn count(door: &Door<impl Replicated>, node: NodeId, end: u64) {
+    let (mut reported, mut budgets) = (0, FilterBudgets::default());
+    loop {
+        let published = door.replicated.local_state();
+        let after = published.state.monitoring().counted_through(node).max(reported);
+        if !published.state.is_monitored() || after >= end {
+            return;
+        }
+        let (trail, regions) = (door.recording.trail.clone(), door.regions.clone());
+        let counted = tasks::blocking(move || {
+            let report = tally(&trail, Tally::new(&published.state, &regions, &mut budgets), node, after);
+            report.map(|report| (report, budgets))
+        });
+        let report;
+        (report, budgets) = match counted.await {
+            Ok(Ok((report, budgets))) if report.through > after => (report, budgets),
+            Ok(Err(reason)) => {
+                return tracing::warn!(%node, %reason, "requests are not counted: the audit trail cannot be read");
+            }
+            Ok(Ok(_)) | Err(_) => return,
+        };
+        reported = report.through;
+        if !propose(door, Command::CountRecords(report)).await {
+            return;
+        }
+    }
+}
+
+fn tally(trail: &Arc<dyn Trail>, mut tally: Tally<'_>, node: NodeId, after: u64) -> Result<CountRecords, Unavailable> {
+    let through = trail.each_after(node, after, &mut |located| {
+        tally.add(located);
+        !tally.is_full() && located.place.sequence - after < RECORDS_AT_ONCE
+    })?;
+    for ((account, reason), count) in tally.dropped_points() {
+        tracing::warn!(%account, reason, count, "metric filters have dropped points");
+    }
+    Ok(tally.into_report(node, after, through))
+}

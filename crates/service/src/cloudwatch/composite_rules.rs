@@ -1,0 +1,86 @@
+//! Walks over composite alarm rules while a write is planned.
+//!
+//! Planning cannot yield, so these walks get a small part of the request's budget. [`PLAN_STEPS`] covers the largest
+//! possible region once its rules are cached. A walk that runs out has cached some of them, so a retry gets further.
+
+use std::collections::HashSet;
+use std::sync::{Arc, OnceLock};
+
+use ::monitoring::{AlarmGraph, NewState, OverBudget, Rule, RuleCache};
+use state::{Alarm, AlarmState};
+use types::{ApiError, ErrorCode, Steps};
+
+use super::Monitor;
+use super::validate::refused;
+use crate::pipeline::View;
+
+const PLAN_STEPS: u64 = 1 << 25;
+/// Steps for finding the parents that change together with a child.
+const PARENT_STEPS: u64 = 1 << 23;
+/// Composite alarms that change together with a child.
+const PARENTS_AT_ONCE: usize = 16;
+const LOADING: &str = "The node is still loading the rules of this region's composite alarms. Retry the request.";
+
+/// Rejects a rule for the alarm `name` that could never be evaluated or never be true.
+pub(super) fn check_rule(text: &str, name: &str, view: &View<'_>) -> Result<(), ApiError> {
+    let (all, home) = (view.state().monitoring(), &view.namespace);
+    let rule = Rule::parse(text, home).map_err(refused)?;
+    if let Some(child) = rule.children().find(|child| all.alarm(home, child).is_none()) {
+        return Err(refused(format!("The alarm {child} of the rule does not exist.")));
+    }
+    if let Some(child) = walk(view, PLAN_STEPS, |_, steps| rule.contradiction(steps)).map_err(loading)? {
+        return Err(refused(format!("The rule can never be true: it is false in every state of the alarm {child}.")));
+    }
+    let is_cyclic = walk(view, PLAN_STEPS, |rules, steps| {
+        AlarmGraph::new(all, home, rules, steps).closes_cycle(name, &rule, steps)
+    });
+    if is_cyclic.map_err(loading)? { Err(refused("The rule leads back to its own alarm.")) } else { Ok(()) }
+}
+
+/// Rejects the deletion of alarms that a remaining rule names.
+pub(super) fn check_unreferenced(deleted: &[&Arc<Alarm>], view: &View<'_>) -> Result<(), ApiError> {
+    let names: HashSet<&str> = deleted.iter().map(|alarm| &*alarm.name).collect();
+    walk(view, PLAN_STEPS, |rules, steps| {
+        let alarms = view.state().monitoring().alarms_from(&view.namespace, "");
+        for parent in alarms.filter(|alarm| !names.is_empty() && !names.contains(&*alarm.name)) {
+            let Some(rule) = rules.rule(parent, steps).map_err(loading)? else { continue };
+            steps.take(rule.children().map(|child| 64 + child.len() as u64).sum());
+            if let Some(child) = rule.children().find(|child| names.contains(child)) {
+                return Err(refused(format!("The alarm {child} is in the rule of the alarm {}.", parent.name)));
+            }
+        }
+        Ok(())
+    })
+}
+
+/// Returns composite alarms that change when `child` takes the state `value`. Those beyond the limits are left to the
+/// leader's next evaluation.
+pub(super) fn changed_parents(child: &Alarm, value: AlarmState, view: &View<'_>) -> Vec<(Arc<Alarm>, NewState)> {
+    walk(view, PARENT_STEPS, |rules, steps| {
+        let graph = AlarmGraph::new(view.state().monitoring(), &view.namespace, rules, steps);
+        let mut parents = Vec::new();
+        for found in graph.parents_after(child, (value, view.now), steps).take(PARENTS_AT_ONCE) {
+            let Ok((parent, next)) = found else {
+                let account = view.namespace.account;
+                tracing::info!(%account, "SetAlarmState is over budget; the leader updates the remaining parents");
+                break;
+            };
+            parents.push((parent.clone(), next));
+        }
+        parents
+    })
+}
+
+/// Runs `job` with at most `limit` steps of the request's budget.
+fn walk<T>(view: &View<'_>, limit: u64, job: impl FnOnce(&RuleCache, &Steps) -> T) -> T {
+    let (granted, empty) = (limit.min(view.work.steps.left()), RuleCache::default());
+    let steps = Steps::new(granted);
+    let result = job(view.extension::<OnceLock<Monitor>>().get().map_or(&empty, |monitor| &monitor.rules), &steps);
+    view.work.steps.take(granted - steps.left());
+    result
+}
+
+/// SDKs retry this error by themselves.
+fn loading(_: OverBudget) -> ApiError {
+    ApiError::new(ErrorCode::Throttling, LOADING)
+}

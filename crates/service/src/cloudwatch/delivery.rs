@@ -1,0 +1,159 @@
+//! The leader's loop that sends messages.
+//!
+//! The loop starts a courier task for each subscription with waiting messages (`delivery_worker.rs`), and records the
+//! deliveries that couriers complete. It looks at each message once, however long the message waits.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
+
+use ::monitoring::Gauge;
+use consensus::Replica;
+use state::{Command, NoteDeliveries, PutPoints, State};
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+use types::limits;
+
+use super::delivery_worker::{Couriers, Report, Route};
+use super::propose;
+use super::receivers::Receivers;
+use crate::pipeline::Door;
+use crate::pipeline::replicated::Replicated;
+
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// Deliveries that one command records.
+const BATCH: usize = 1_000;
+/// Deliveries that the loop dispatches before it lets other tasks run.
+const DISPATCHES_PER_TURN: usize = 64;
+
+/// Works until the service is gone, whenever this node leads.
+pub(super) async fn run(door: Weak<Door<Replica>>, receivers: Arc<Receivers>) {
+    let mut current: Option<Dispatcher> = None;
+    loop {
+        match &mut current {
+            Some(dispatcher) => dispatcher.wait().await,
+            None => tokio::time::sleep(POLL_INTERVAL).await,
+        }
+        let Some(door) = door.upgrade() else { return };
+        let local = door.replicated.local_state();
+        // A restored cluster may hold messages that the one before it has sent.
+        let has_work = local.state.monitoring().notices().next().is_some() && !local.state.is_held();
+        let term = door.replicated.leading_term().filter(|_| has_work);
+        current = current.filter(|dispatcher| Some(dispatcher.term) == term && !dispatcher.has_failed);
+        if let Some(dispatcher) = &mut current {
+            dispatcher.dispatch(&local.state).await;
+            dispatcher.record(&door).await;
+        } else if let Some(term) = term
+            // The leader before may have recorded deliveries that this node has not applied yet.
+            && let Ok(published) = door.replicated.read_barrier(Instant::now() + limits::REQUEST_DEADLINE).await
+        {
+            current.insert(Dispatcher::new(term, &door, receivers.clone())).dispatch(&published.state).await;
+        }
+    }
+}
+
+/// The deliveries of one Raft term. Dropping it aborts those in flight.
+struct Dispatcher {
+    term: u64,
+    couriers: Arc<Couriers>,
+    tasks: JoinSet<Route>,
+    /// The subscriptions that have a courier, and whether a message has arrived since it started. Such a courier is
+    /// started again when it exits, because it may have decided to exit just before.
+    running: HashMap<Arc<str>, bool>,
+    /// The lowest message uid that has not been dispatched.
+    next_uid: u64,
+    reports: mpsc::Receiver<Report>,
+    unrecorded: Vec<Report>,
+    /// True if a courier has panicked.
+    has_failed: bool,
+}
+
+impl Dispatcher {
+    fn new(term: u64, door: &Arc<Door<Replica>>, receivers: Arc<Receivers>) -> Self {
+        let (sender, reports) = mpsc::channel(BATCH);
+        Self {
+            term,
+            couriers: Arc::new(Couriers::new(Arc::downgrade(door), receivers, sender)),
+            tasks: JoinSet::new(),
+            running: HashMap::new(),
+            next_uid: 0,
+            reports,
+            unrecorded: Vec::new(),
+            has_failed: false,
+        }
+    }
+
+    /// Waits until deliveries have completed, or it is time to look for new messages.
+    async fn wait(&mut self) {
+        let capacity = BATCH - self.unrecorded.len();
+        tokio::select! {
+            _ = self.reports.recv_many(&mut self.unrecorded, capacity), if capacity > 0 => {}
+            () = tokio::time::sleep(POLL_INTERVAL) => {}
+        }
+    }
+
+    /// Makes sure that every subscription with a new message has a courier.
+    async fn dispatch(&mut self, state: &State) {
+        while let Some(exited) = self.tasks.try_join_next() {
+            match exited {
+                Ok(route) if self.running.remove(&route.subscription) == Some(true) => self.start(route),
+                Ok(_) => {}
+                Err(error) => {
+                    tracing::error!(is_panic = error.is_panic(), "a delivery task failed; restarting all deliveries");
+                    self.has_failed = true;
+                }
+            }
+        }
+        let new: Vec<_> = state.monitoring().notices().filter(|notice| notice.uid >= self.next_uid).collect();
+        let mut dispatched = 0;
+        for notice in new {
+            self.next_uid = self.next_uid.max(notice.uid + 1);
+            for id in &notice.waiting {
+                if let Some(has_news) = self.running.get_mut(id) {
+                    *has_news = true;
+                } else {
+                    self.start(Route {
+                        home: notice.home.clone(),
+                        topic: notice.topic.clone(),
+                        subscription: id.clone(),
+                    });
+                }
+            }
+            dispatched += notice.waiting.len();
+            if dispatched >= DISPATCHES_PER_TURN {
+                dispatched = 0;
+                tokio::task::yield_now().await;
+            }
+        }
+    }
+
+    fn start(&mut self, route: Route) {
+        self.running.insert(route.subscription.clone(), false);
+        self.tasks.spawn(self.couriers.clone().serve(route));
+    }
+
+    /// Records the reports in the state and in metrics. After a failure they are kept for the next call.
+    async fn record(&mut self, door: &Door<Replica>) {
+        let deliveries = self.unrecorded.iter().map(|report| report.delivery.clone()).collect();
+        let command = NoteDeliveries { deliveries }.for_level(door.replicated.local_state().state.level());
+        if !command.deliveries.is_empty() && !propose(door, Command::NoteDeliveries(command)).await {
+            return;
+        }
+        let mut counts = BTreeMap::new();
+        for Report { delivery, counter } in self.unrecorded.drain(..) {
+            if let Some(counter) = counter {
+                *counts.entry((delivery.home, counter)).or_insert(0) += 1;
+            }
+        }
+        for ((home, counter), count) in counts {
+            let account = home.account;
+            if counter == Gauge::UnfilteredMessages {
+                tracing::warn!(%account, count, "messages were delivered unfiltered: a filter policy is over budget");
+            }
+            let data = vec![counter.reading(home, count, door.clock.now())];
+            if !propose(door, Command::PutPoints(PutPoints { account, data })).await {
+                tracing::warn!(%account, ?counter, count, "a delivery metric could not be recorded");
+            }
+        }
+    }
+}

@@ -1,0 +1,246 @@
+//! Delivery to one subscription.
+//!
+//! A subscription gets one message at a time, in publication order. A message that the receiver rejects permanently is
+//! dropped at once. One that has failed three times lets later ones pass, and is given up after a day.
+//!
+//! Connections and worker threads are shared fairly between accounts, so neither dead receivers nor expensive filter
+//! policies delay another account. Receivers that have just failed use a pool of their own, so retries do not delay
+//! the healthy receivers of the same account either.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
+
+use ::monitoring::{FilterPolicy, Gauge, OverBudget};
+use consensus::Replica;
+use state::{Delivery, Notice, State, Subscription, Topic};
+use tasks::{FairPool, PoolLimits};
+use tokio::sync::mpsc;
+use types::{AccountId, Namespace, Steps, Timestamp};
+
+use super::delivery::POLL_INTERVAL;
+use super::receivers::{Failure, Receivers};
+use super::workers::Workers;
+use crate::pipeline::Door;
+
+/// Attempts in flight. The queues need no limit of their own, since each subscription has at most one waiter.
+const ATTEMPTS: PoolLimits = PoolLimits { capacity: 128, share_percent: 25, waiters: usize::MAX };
+const RETRIES: PoolLimits = PoolLimits { capacity: 64, share_percent: 25, waiters: usize::MAX };
+/// Steps for applying one filter policy to one message.
+const FILTER_STEPS: u64 = 1 << 26;
+/// Attempts that follow each other after the short pause. Source: the default delivery policy of SNS.
+const FIRST_TRIES: u32 = 3;
+const SHORT_PAUSE: Duration = Duration::from_secs(20);
+const LONG_PAUSE: Duration = Duration::from_secs(5 * 60);
+/// Interval at which a courier looks for new messages during the long pause.
+const PAUSED_POLL: Duration = Duration::from_secs(2);
+const KEPT_DAYS: u32 = 1;
+
+/// Identifies a subscription.
+pub(super) struct Route {
+    pub(super) home: Namespace,
+    pub(super) topic: Arc<str>,
+    pub(super) subscription: Arc<str>,
+}
+
+/// The outcome of a delivery, or of its first attempt if that failed.
+pub(super) struct Report {
+    pub(super) delivery: Delivery,
+    /// The metric that counts this outcome.
+    pub(super) counter: Option<Gauge>,
+}
+
+/// The resources that all couriers of a Raft term share.
+pub(super) struct Couriers {
+    door: Weak<Door<Replica>>,
+    receivers: Arc<Receivers>,
+    attempts: FairPool<AccountId>,
+    retries: FairPool<AccountId>,
+    workers: Workers,
+    reports: mpsc::Sender<Report>,
+}
+
+/// The progress of one subscription that the state does not have, by message uid.
+#[derive(Default)]
+struct Progress {
+    /// The number of failed attempts, and the reason for the last one.
+    failures: BTreeMap<u64, (u32, String)>,
+    completed: BTreeSet<u64>,
+    /// The end of the long pause, which applies only to messages that have used up their first attempts.
+    paused_until: Option<Instant>,
+}
+
+enum Next {
+    Send(Arc<Topic>, Subscription, Arc<Notice>),
+    /// Completes the delivery of the message with this uid without sending it.
+    Abandon(u64, Outcome),
+    Wait(Duration),
+    Exit,
+}
+
+enum Outcome {
+    /// The message was sent or filtered out.
+    Done,
+    /// The message was sent because the filter policy exceeded its budget.
+    Unfiltered,
+    Unsubscribed,
+    Failed(Failure),
+}
+
+impl Route {
+    fn report(&self, notice: u64, outcome: &Outcome) -> Report {
+        let (counter, reason, will_retry) = match outcome {
+            Outcome::Done => (None, None, false),
+            Outcome::Unfiltered => (Some(Gauge::UnfilteredMessages), None, false),
+            Outcome::Unsubscribed => (None, Some("it was deleted"), false),
+            Outcome::Failed(Failure { reason, is_permanent, .. }) => {
+                let counter = if *is_permanent { Gauge::UndeliveredMessages } else { Gauge::DelayedMessages };
+                (Some(counter), Some(reason.as_str()), !is_permanent)
+            }
+        };
+        let (home, subscription) = (self.home.clone(), self.subscription.clone());
+        let failure = reason.map(|reason| format!("subscription {subscription}: {reason}").into());
+        Report { delivery: Delivery { home, notice, subscription, failure, will_retry }, counter }
+    }
+
+    fn log(&self, Failure { reason, detail, is_permanent }: &Failure) {
+        let (account, subscription) = (self.home.account, &*self.subscription);
+        if *is_permanent {
+            tracing::error!(%account, subscription, reason, detail, "a message was not delivered and is dropped");
+        } else {
+            tracing::warn!(%account, subscription, reason, detail, "a message was not delivered and will be retried");
+        }
+    }
+}
+
+impl Couriers {
+    pub(super) fn new(door: Weak<Door<Replica>>, receivers: Arc<Receivers>, reports: mpsc::Sender<Report>) -> Self {
+        let (attempts, retries) = (FairPool::new(ATTEMPTS), FairPool::new(RETRIES));
+        Self { door, receivers, attempts, retries, workers: Workers::for_leader(), reports }
+    }
+
+    /// Delivers the messages of a subscription until the state has none left.
+    pub(super) async fn serve(self: Arc<Self>, route: Route) -> Route {
+        let (mut progress, mut pool) = (Progress::default(), &self.attempts);
+        loop {
+            // The state is read after the wait, during which the subscription may have been deleted.
+            let permit = pool.acquire(route.home.account).await;
+            let next = self.door.upgrade().map(|door| {
+                let now = door.clock.now();
+                (progress.next(&route, &door.replicated.local_state().state, now), now)
+            });
+            let (uid, outcome) = match next {
+                Some((Next::Send(topic, subscription, notice), now)) => {
+                    let uid = notice.uid;
+                    (
+                        uid,
+                        Box::pin(self.attempt(topic, subscription, notice, now)).await.unwrap_or_else(Outcome::Failed),
+                    )
+                }
+                Some((Next::Abandon(uid, outcome), _)) => (uid, outcome),
+                Some((Next::Wait(interval), _)) => {
+                    drop(permit);
+                    tokio::time::sleep(interval).await;
+                    continue;
+                }
+                Some((Next::Exit, _)) | None => return route,
+            };
+            drop(permit);
+            if let Outcome::Failed(failure) = &outcome {
+                route.log(failure);
+            }
+            let failures = progress.note(uid, &outcome);
+            if failures <= 1 && self.reports.send(route.report(uid, &outcome)).await.is_err() {
+                return route;
+            }
+            pool = if failures == 0 { &self.attempts } else { &self.retries };
+            if (1..FIRST_TRIES).contains(&failures) {
+                tokio::time::sleep(SHORT_PAUSE).await;
+            } else {
+                // Abandoning never waits, and there may be thousands of such deliveries.
+                tokio::task::yield_now().await;
+            }
+        }
+    }
+
+    /// Sends a message unless the filter policy rejects it.
+    async fn attempt(
+        &self,
+        topic: Arc<Topic>,
+        subscription: Subscription,
+        notice: Arc<Notice>,
+        now: Timestamp,
+    ) -> Result<Outcome, Failure> {
+        let (account, receivers) = (topic.home.account, self.receivers.clone());
+        let prepared = self.workers.run(account, move || {
+            let wanted = wants(&subscription, &notice, &Steps::new(FILTER_STEPS));
+            // An unwanted message does less harm than a lost alarm, so an undecided one is sent.
+            let outgoing = (wanted != Ok(false)).then(|| receivers.prepare(&topic, &subscription, &notice, now));
+            (outgoing, wanted.is_err())
+        });
+        let (outgoing, is_unfiltered) = prepared.await.map_err(|error| Failure::transient(error.to_string()))?;
+        if let Some(outgoing) = outgoing {
+            self.receivers.send(outgoing?).await?;
+        }
+        Ok(if is_unfiltered { Outcome::Unfiltered } else { Outcome::Done })
+    }
+}
+
+impl Progress {
+    /// Records an outcome. Returns the number of failed attempts so far, or 0 if the delivery is complete.
+    fn note(&mut self, uid: u64, outcome: &Outcome) -> u32 {
+        let Outcome::Failed(Failure { reason, is_permanent: false, .. }) = outcome else {
+            self.completed.insert(uid);
+            self.paused_until = None;
+            return 0;
+        };
+        let failures = self.failures.get(&uid).map_or(0, |(failures, _)| *failures) + 1;
+        self.failures.insert(uid, (failures, reason.clone()));
+        if failures >= FIRST_TRIES {
+            self.paused_until = Some(Instant::now() + if failures == FIRST_TRIES { SHORT_PAUSE } else { LONG_PAUSE });
+        }
+        failures
+    }
+
+    fn next(&mut self, route: &Route, state: &State, now: Timestamp) -> Next {
+        let all = state.monitoring();
+        let is_waiting =
+            |notice: &&Arc<Notice>| notice.topic == route.topic && notice.waiting.contains(&route.subscription);
+        let mut waiting = all.notices_of(&route.home).filter(is_waiting).peekable();
+        let Some(oldest) = waiting.peek().map(|notice| notice.uid) else { return Next::Exit };
+        (self.failures, self.completed) = (self.failures.split_off(&oldest), self.completed.split_off(&oldest));
+
+        let mut chosen: Option<(u32, &Arc<Notice>)> = None;
+        for notice in waiting.filter(|notice| !self.completed.contains(&notice.uid)) {
+            let (failures, reason) =
+                self.failures.get(&notice.uid).map_or((0, ""), |(count, reason)| (*count, reason.as_str()));
+            // The first attempt is always made: the message may only look old, by the clock of a former leader.
+            if failures > 0 && notice.at.plus_days(KEPT_DAYS) < now {
+                let failure = Failure::permanent(format!("gave up after a day: {reason}"));
+                return Next::Abandon(notice.uid, Outcome::Failed(failure));
+            }
+            let round = failures / FIRST_TRIES;
+            if chosen.is_none_or(|(lowest, _)| round < lowest) {
+                chosen = Some((round, notice));
+            }
+            if round == 0 {
+                break;
+            }
+        }
+        // Without a choice, the state still lists deliveries that are complete.
+        let Some((round, notice)) = chosen else { return Next::Wait(POLL_INTERVAL) };
+        let topic = all.topic(&route.home, &route.topic).filter(|_| state.is_open(route.home.account));
+        match topic.and_then(|topic| Some((topic, topic.subscription(&route.subscription)?))) {
+            Some(_) if round > 0 && self.paused_until.is_some_and(|until| Instant::now() < until) => {
+                Next::Wait(PAUSED_POLL)
+            }
+            Some((topic, subscription)) => Next::Send(topic.clone(), subscription.clone(), notice.clone()),
+            None => Next::Abandon(notice.uid, Outcome::Unsubscribed),
+        }
+    }
+}
+
+fn wants(subscription: &Subscription, notice: &Notice, steps: &Steps) -> Result<bool, OverBudget> {
+    let policy = subscription.filter_policy.as_ref().and_then(|text| FilterPolicy::parse_stored(text));
+    policy.map_or(Ok(true), |policy| policy.wants(&notice.text, subscription.filters_body, steps))
+}

@@ -1,0 +1,315 @@
+//! Operations that list alarms and their history.
+
+use std::sync::{Arc, OnceLock};
+
+use ::monitoring::{COMPARISONS, MISSING_DATA, OverBudget, RuleCache, STATES, Statistic, word_of};
+use api::monitoring::{DescribeAlarmHistoryInput, DescribeAlarmsForMetricInput, DescribeAlarmsInput};
+use api::{Output, Told, Writer, answers};
+use state::{Alarm, AlarmEvent, AlarmEventKind, AlarmState, Metric, MetricWatch, Watched};
+use types::{ApiError, Namespace, Steps, Timestamp};
+
+use super::Monitor;
+use super::alarms::NAMES;
+use super::validate::{
+    self, NAME, bad_token, metric_bytes, over_budget, page, page_length, page_size, refused, told_dimensions,
+};
+use crate::pipeline::authorize::Authorized;
+use crate::pipeline::macros::{no_resource, use_case};
+use crate::pipeline::validate::Constraints;
+use crate::pipeline::{Read, View};
+
+const PAGE: u16 = 100;
+/// Steps to compare an alarm with a query, apart from its rule and its metric.
+const ALARM_STEPS: u64 = 1_024;
+/// Bytes of the alarms in a response to DescribeAlarmsForMetric, which has no pages.
+const UNPAGED_BYTES: usize = 4 << 20;
+/// The types of alarms, and whether they are composite. The cluster has no alarms on logs.
+const TYPES: [(&str, Option<bool>); 3] =
+    [("CompositeAlarm", Some(true)), ("MetricAlarm", Some(false)), ("LogAlarm", None)];
+const EVENT_KINDS: [(&str, AlarmEventKind); 3] = [
+    ("ConfigurationUpdate", AlarmEventKind::ConfigurationUpdate),
+    ("StateUpdate", AlarmEventKind::StateUpdate),
+    ("Action", AlarmEventKind::Action),
+];
+/// The orders of a listing, and whether the oldest entry comes first.
+pub(super) const ORDERS: [(&str, bool); 2] = [("TimestampDescending", false), ("TimestampAscending", true)];
+
+use_case! {
+    /// Lists alarms by name.
+    DescribeAlarms(DescribeAlarmsInput => AlarmsQuery) -> Alarms = alarms_query;
+    /// Lists the alarms on one metric.
+    DescribeAlarmsForMetric(DescribeAlarmsForMetricInput => MetricQuery) -> AlarmsOfMetric = metric_query;
+    /// Lists the changes of alarms, those of deleted ones too.
+    DescribeAlarmHistory(DescribeAlarmHistoryInput => HistoryQuery) -> History = history_query;
+}
+
+no_resource!(AlarmsQuery, MetricQuery, HistoryQuery);
+
+pub(crate) struct AlarmsQuery {
+    names: Vec<String>,
+    prefix: String,
+    /// The wanted values of [`Alarm::is_composite`].
+    types: Vec<bool>,
+    children_of: Option<String>,
+    parents_of: Option<String>,
+    state: Option<AlarmState>,
+    action_prefix: Option<String>,
+    size: usize,
+    /// Name of the first alarm of the page.
+    from: String,
+}
+
+fn types(constraints: &mut Constraints, given: Option<Vec<String>>, default: &[bool]) -> Vec<bool> {
+    let Some(given) = given.filter(|given| !given.is_empty()) else { return default.to_vec() };
+    let named: Vec<_> =
+        given.iter().filter_map(|word| constraints.one_of("alarmTypes", Some(word), &TYPES).flatten()).collect();
+    [false, true].into_iter().filter(|is_composite| named.contains(is_composite)).collect()
+}
+
+fn alarms_query(input: DescribeAlarmsInput, _: &Namespace) -> Result<AlarmsQuery, ApiError> {
+    let (mut constraints, names) = (Constraints::default(), input.alarm_names.unwrap_or_default());
+    constraints.members("alarmNames", Some(names.len()), 0..=NAMES);
+    let is_of_family = input.children_of_alarm_name.is_some() || input.parents_of_alarm_name.is_some();
+    let query = AlarmsQuery {
+        names,
+        prefix: constraints.text("alarmNamePrefix", input.alarm_name_prefix, NAME).unwrap_or_default(),
+        types: types(&mut constraints, input.alarm_types, if is_of_family { &[false, true] } else { &[false] }),
+        children_of: constraints.text("childrenOfAlarmName", input.children_of_alarm_name, NAME),
+        parents_of: constraints.text("parentsOfAlarmName", input.parents_of_alarm_name, NAME),
+        state: constraints.one_of("stateValue", input.state_value.as_deref(), &STATES),
+        action_prefix: constraints.text("actionPrefix", input.action_prefix, 1..=1_024),
+        size: page_size(&mut constraints, "maxRecords", input.max_records, PAGE),
+        from: input.next_token.map(|token| validate::opened(&token)).transpose()?.unwrap_or_default(),
+    };
+    constraints.finish().map(|()| query)
+}
+
+impl AlarmsQuery {
+    /// Applies every condition but `children_of`.
+    fn selects(&self, alarm: &Alarm, rules: &RuleCache, steps: &Steps) -> Result<bool, OverBudget> {
+        steps.take(ALARM_STEPS);
+        let has_action = |start: &String| {
+            STATES.iter().flat_map(|(_, state)| alarm.terms.actions(*state)).any(|action| action.starts_with(start))
+        };
+        let is_selected = alarm.name.starts_with(&self.prefix)
+            && (self.names.is_empty() || self.names.iter().any(|name| **name == *alarm.name))
+            && self.types.contains(&alarm.is_composite())
+            && self.state.is_none_or(|state| state == alarm.status.value)
+            && self.action_prefix.as_ref().is_none_or(has_action);
+        match &self.parents_of {
+            Some(child) if is_selected => {
+                rules.rule(alarm, steps)?.map_or(Ok(false), |rule| rule.has_child(child, steps))
+            }
+            _ => Ok(is_selected),
+        }
+    }
+}
+
+/// Returns the bytes of an alarm's texts of variable length, apart from its actions.
+fn alarm_bytes(alarm: &Alarm) -> usize {
+    let watched = match &alarm.terms.watched {
+        Watched::Metric(watch) => metric_bytes(&watch.metric),
+        Watched::Rule(rule) => rule.len(),
+    };
+    let optional = [&alarm.terms.description, &alarm.status.reason_data].into_iter().flatten();
+    watched + alarm.name.len() + alarm.status.reason.len() + optional.map(|text| text.len()).sum::<usize>()
+}
+
+impl Read for DescribeAlarms {
+    async fn act(query: Authorized<'_, AlarmsQuery>, view: &View<'_>) -> Result<Alarms, ApiError> {
+        let (all, steps, empty) = (view.state().monitoring(), &view.work.steps, RuleCache::default());
+        let rules = view.extension::<OnceLock<Monitor>>().get().map_or(&empty, |monitor| &monitor.rules);
+        let parent = query.children_of.as_ref().and_then(|name| all.alarm(&view.namespace, name));
+        let parent_rule = parent.map_or(Ok(None), |parent| rules.rule(parent, steps)).map_err(over_budget)?;
+        let mut wanted = Vec::new();
+        for alarm in all.alarms_from(&view.namespace, &query.from) {
+            let is_child = match &parent_rule {
+                Some(rule) => rule.has_child(&alarm.name, steps).map_err(over_budget)?,
+                None => query.children_of.is_none(),
+            };
+            if is_child && query.selects(alarm, rules, steps).map_err(over_budget)? {
+                wanted.push(alarm);
+            }
+            if wanted.len() > query.size {
+                break;
+            }
+            view.work.pause().await?;
+        }
+        let length = page_length(wanted.iter().map(|alarm| alarm_bytes(alarm)), query.size);
+        let (found, next_token) = page(wanted.into_iter(), length, |alarm| validate::token(&alarm.name));
+        let (composite, on_metrics) = found.into_iter().cloned().map(Described).partition(|one| one.0.is_composite());
+        Ok(Alarms { composite, on_metrics, next_token })
+    }
+}
+
+pub(crate) struct MetricQuery {
+    metric: Metric,
+    statistic: Option<Statistic>,
+    period: Option<i64>,
+    unit: Option<Arc<str>>,
+}
+
+fn metric_query(input: DescribeAlarmsForMetricInput, _: &Namespace) -> Result<MetricQuery, ApiError> {
+    let mut constraints = Constraints::default();
+    let metric =
+        validate::metric(&mut constraints, "", (input.namespace, input.metric_name), input.dimensions).sorted();
+    let named = constraints.one_of("statistic", input.statistic.as_deref(), &Statistic::NAMED);
+    let unit = validate::unit(&mut constraints, "unit", input.unit.as_deref());
+    constraints.finish()?;
+    let statistic = named.or(input.extended_statistic.as_deref().map(validate::percentile).transpose()?);
+    Ok(MetricQuery { metric, statistic, period: input.period, unit })
+}
+
+impl Read for DescribeAlarmsForMetric {
+    async fn act(query: Authorized<'_, MetricQuery>, view: &View<'_>) -> Result<AlarmsOfMetric, ApiError> {
+        let is_wanted = |alarm: &Alarm| {
+            let Watched::Metric(watch) = &alarm.terms.watched else { return false };
+            view.work.steps.take(ALARM_STEPS + metric_bytes(&watch.metric) as u64);
+            watch.metric.clone().sorted() == query.metric
+                && query.statistic.is_none_or(|statistic| Statistic::parse(&watch.statistic) == Some(statistic))
+                && query.period.is_none_or(|period| period == i64::from(watch.period_seconds))
+                && (query.unit.is_none() || query.unit == watch.unit)
+        };
+        let (mut found, mut bytes) = (Vec::new(), 0);
+        for alarm in view.state().monitoring().alarms_from(&view.namespace, "") {
+            if is_wanted(alarm) {
+                bytes += alarm_bytes(alarm);
+                found.push(Described(alarm.clone()));
+            }
+            view.work.pause().await?;
+        }
+        if bytes > UNPAGED_BYTES {
+            return Err(refused("The alarms on this metric are too large for one response. Use DescribeAlarms."));
+        }
+        Ok(AlarmsOfMetric(found))
+    }
+}
+
+pub(crate) struct HistoryQuery {
+    alarm: Option<String>,
+    types: Vec<bool>,
+    kind: Option<AlarmEventKind>,
+    times: std::ops::RangeInclusive<Timestamp>,
+    is_ascending: bool,
+    size: usize,
+    /// Sequence of the first entry of the page.
+    from: Option<u64>,
+}
+
+fn history_query(input: DescribeAlarmHistoryInput, _: &Namespace) -> Result<HistoryQuery, ApiError> {
+    let mut constraints = Constraints::default();
+    let default: &[bool] = if input.alarm_name.is_some() { &[false, true] } else { &[false] };
+    let query = HistoryQuery {
+        alarm: constraints.text("alarmName", input.alarm_name, NAME),
+        types: types(&mut constraints, input.alarm_types, default),
+        kind: constraints.one_of("historyItemType", input.history_item_type.as_deref(), &EVENT_KINDS),
+        times: input.start_date.unwrap_or_default()..=input.end_date.unwrap_or(Timestamp::from_millis(u64::MAX)),
+        is_ascending: constraints.one_of("scanBy", input.scan_by.as_deref(), &ORDERS).unwrap_or_default(),
+        size: page_size(&mut constraints, "maxRecords", input.max_records, PAGE),
+        from: input.next_token.map(|token| token.parse().map_err(|_| bad_token())).transpose()?,
+    };
+    constraints.finish().map(|()| query)
+}
+
+impl Read for DescribeAlarmHistory {
+    async fn act(query: Authorized<'_, HistoryQuery>, view: &View<'_>) -> Result<History, ApiError> {
+        let is_left = |sequence: u64, from: u64| if query.is_ascending { sequence >= from } else { sequence <= from };
+        let is_wanted = |event: &&Arc<AlarmEvent>| {
+            view.work.steps.take(32);
+            query.alarm.as_ref().is_none_or(|name| **name == *event.alarm)
+                && query.types.contains(&event.is_composite)
+                && query.kind.is_none_or(|kind| kind == event.kind)
+                && query.times.contains(&event.at)
+                && query.from.is_none_or(|from| is_left(event.sequence, from))
+        };
+        let wanted = view.state().monitoring().alarm_events(&view.namespace).filter(is_wanted).cloned().map(Item);
+        let token = |item: &Item| item.0.sequence.to_string();
+        let (items, next_token) =
+            if query.is_ascending { page(wanted, query.size, token) } else { page(wanted.rev(), query.size, token) };
+        Ok(History { items, next_token })
+    }
+}
+
+pub(crate) struct Alarms {
+    composite: Vec<Described>,
+    on_metrics: Vec<Described>,
+    next_token: Option<String>,
+}
+
+pub(crate) struct AlarmsOfMetric(Vec<Described>);
+
+pub(crate) struct History {
+    items: Vec<Item>,
+    next_token: Option<String>,
+}
+
+struct Item(Arc<AlarmEvent>);
+
+/// An alarm in an answer: the members that all alarms have, and those of its kind.
+struct Described(Arc<Alarm>);
+struct OfAll<'a>(&'a Alarm);
+struct OfMetric<'a>(&'a MetricWatch);
+
+impl Output for Described {
+    fn members(&self, to: &mut dyn Writer) {
+        OfAll(&self.0).members(to);
+        match &self.0.terms.watched {
+            Watched::Metric(watch) => OfMetric(watch).members(to),
+            Watched::Rule(rule) => to.member("AlarmRule", rule.told()),
+        }
+    }
+}
+
+answers! {
+    Alarms: |page| {
+        "CompositeAlarms": page.composite,
+        aws "LogAlarms": Vec::<Described>::new(),
+        "MetricAlarms": page.on_metrics,
+        "NextToken": page.next_token,
+    }
+    AlarmsOfMetric: |alarms| {
+        "MetricAlarms": alarms.0,
+    }
+    OfAll<'_>: |alarm| {
+        "AlarmName": alarm.0.name,
+        "AlarmArn": alarm.0.arn(),
+        "AlarmDescription": alarm.0.terms.description,
+        "AlarmConfigurationUpdatedTimestamp": alarm.0.configured,
+        "ActionsEnabled": alarm.0.terms.actions_enabled,
+        "OKActions": alarm.0.terms.ok_actions,
+        "AlarmActions": alarm.0.terms.alarm_actions,
+        "InsufficientDataActions": alarm.0.terms.insufficient_data_actions,
+        "StateValue": alarm.0.status.value.name(),
+        "StateReason": alarm.0.status.reason,
+        "StateReasonData": alarm.0.status.reason_data,
+        "StateUpdatedTimestamp": alarm.0.status.updated,
+        "StateTransitionedTimestamp": alarm.0.status.transitioned,
+    }
+    OfMetric<'_>: |watch| {
+        "MetricName": watch.0.metric.name,
+        "Namespace": watch.0.metric.namespace,
+        "Statistic": Some(&*watch.0.statistic).filter(|name| !name.starts_with('p')),
+        "ExtendedStatistic": Some(&*watch.0.statistic).filter(|name| name.starts_with('p')),
+        "Dimensions": told_dimensions(&watch.0.metric),
+        "Period": watch.0.period_seconds,
+        "Unit": watch.0.unit,
+        "EvaluationPeriods": watch.0.evaluation_periods,
+        "DatapointsToAlarm": watch.0.datapoints_to_alarm,
+        "Threshold": watch.0.threshold.parse::<f64>().ok(),
+        "ComparisonOperator": word_of(&COMPARISONS, &watch.0.comparison),
+        "TreatMissingData": watch.0.missing_data.map(|meaning| word_of(&MISSING_DATA, &meaning)),
+        "EvaluateLowSampleCountPercentile": watch.0.ignores_few_samples.map(|ignores| if ignores { "ignore" } else { "evaluate" }),
+    }
+    History: |page| {
+        "AlarmHistoryItems": page.items,
+        "NextToken": page.next_token,
+    }
+    Item: |item| {
+        "AlarmName": item.0.alarm,
+        "AlarmType": word_of(&TYPES, &Some(item.0.is_composite)),
+        "Timestamp": item.0.at,
+        "HistoryItemType": word_of(&EVENT_KINDS, &item.0.kind),
+        "HistorySummary": item.0.summary,
+        "HistoryData": item.0.data,
+    }
+}

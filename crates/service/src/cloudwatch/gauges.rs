@@ -1,0 +1,129 @@
+//! The loop that measures gauges each minute, and ends old points.
+
+use std::collections::BTreeMap;
+use std::sync::{OnceLock, Weak};
+use std::time::Duration;
+
+use ::monitoring::{Gauge, Gauges, GroupBy, Prices, report};
+use consensus::Replica;
+use futures_util::future::join_all;
+use state::{Command, Datum, KeyState, PutPoints, SecretUid, State, TidyMonitoring};
+use types::{Decimal, Month, Namespace, Region, Timestamp};
+
+use super::{Monitor, propose};
+use crate::pipeline::Door;
+use crate::pipeline::replicated::Replicated;
+use crate::rotation::rotate_secret::describe as describe_rotation;
+
+const MEASURE_EVERY: Duration = Duration::from_secs(60);
+/// Pause between two estimates of the month's cost, as AWS has it. An estimate looks at every secret.
+const ESTIMATE_EVERY: Duration = Duration::from_hours(6);
+/// Points of one command.
+const POINTS_AT_ONCE: usize = 1_000;
+
+/// Works until the service is gone.
+pub(super) async fn run(door: Weak<Door<Replica>>, sink_lag: impl Fn() -> u64) {
+    let mut estimated = Timestamp::ZERO;
+    loop {
+        tokio::time::sleep(MEASURE_EVERY).await;
+        let Some(door) = door.upgrade() else { return };
+        let (published, now) = (door.replicated.local_state(), door.clock.now());
+        let cluster = published.state.cluster().filter(|_| published.state.is_monitored());
+        // Facts of the cluster are metrics of the first account, in the default region.
+        let Some((cluster, region)) = cluster.zip(door.regions.first()) else { continue };
+        let home = Namespace { account: cluster.account, region: region.clone() };
+        if let lag @ 1.. = sink_lag() {
+            put(&door, &[Gauge::AuditSinkLag.reading(home.clone(), lag, now)]).await;
+        }
+        if door.replicated.leading_term().is_none() {
+            continue;
+        }
+        let sealed = sealed_nodes(&door.replicated).await;
+        let prices = door
+            .extension::<OnceLock<Monitor>>()
+            .get()
+            .filter(|_| now.since(estimated) >= ESTIMATE_EVERY)
+            .map(|monitor| monitor.prices.clone());
+        if prices.is_some() {
+            estimated = now;
+        }
+        let changes = tasks::blocking(move || {
+            let mut gauges = of_state(&published.state, now);
+            if let Some(prices) = prices {
+                gauges.measure("EstimatedCharges", charges(&published.state, &prices, &home.region, now));
+            }
+            gauges.measure("SealedNodes", [(home, Gauge::SealedNodes, sealed.into())]);
+            gauges.changes(&published.state, now)
+        });
+        put(&door, &changes.await.unwrap_or_default()).await;
+        tidy(&door).await;
+    }
+}
+
+async fn sealed_nodes(replica: &Replica) -> u64 {
+    let others = replica.members().into_keys().filter(|id| *id != replica.id());
+    let said = join_all(others.map(|id| replica.peer_status(id))).await;
+    said.into_iter().flatten().map(|status| u64::from(status.sealed)).sum()
+}
+
+fn of_state(state: &State, now: Timestamp) -> Gauges {
+    let mut gauges = Gauges::default();
+    let counts = state
+        .namespaces()
+        .map(|(home, index)| (home.clone(), Gauge::SecretCount, (index.by_creation.len() as u64).into()));
+    gauges.measure("ResourceCount", counts);
+
+    let mut overdue: BTreeMap<&Namespace, u64> = BTreeMap::new();
+    for secret in state.rotating_from(SecretUid(0)).filter(|secret| !secret.is_scheduled_for_deletion()) {
+        let due = describe_rotation(secret).and_then(|rotation| rotation.next_rotation_date);
+        *overdue.entry(&secret.namespace).or_default() += u64::from(due.is_some_and(|due| due < now));
+    }
+    gauges.measure(
+        "RotationOverdue",
+        overdue.into_iter().map(|(home, count)| (home.clone(), Gauge::RotationOverdue, count.into())),
+    );
+
+    let going = state.keys_due(Timestamp::from_millis(u64::MAX)).filter_map(|id| {
+        let key = state.encryption_key(&id)?;
+        let KeyState::PendingDeletion { ends, .. } = key.state else { return None };
+        // Whole hours, so that a key costs one point an hour and not sixty.
+        let seconds = ends.since(now).as_secs() / 3_600 * 3_600;
+        Some((
+            Namespace { account: key.account, region: key.region.clone()? },
+            Gauge::SecondsUntilKeyDeletion(id),
+            seconds.into(),
+        ))
+    });
+    gauges.measure("SecondsUntilKeyDeletion", going);
+    gauges
+}
+
+/// The cost of each account's month so far.
+fn charges(state: &State, prices: &Prices, region: &Region, now: Timestamp) -> Vec<(Namespace, Gauge, Decimal)> {
+    let mut sums: BTreeMap<_, Decimal> = BTreeMap::new();
+    for line in report(state, None, Month::of(now), &GroupBy::Account, prices, now).lines {
+        let Ok(account) = line.group.parse() else { continue };
+        let sum = sums.entry(Namespace { account, region: region.clone() }).or_default();
+        *sum = sum.plus(line.secrets_cost).plus(line.calls_cost);
+    }
+    sums.into_iter().map(|(home, sum)| (home, Gauge::EstimatedCharges(prices.currency.clone()), sum)).collect()
+}
+
+async fn put(door: &Door<Replica>, data: &[Datum]) {
+    let of_accounts = data.chunk_by(|one, next| one.home.account == next.home.account);
+    for data in of_accounts.flat_map(|data| data.chunks(POINTS_AT_ONCE)) {
+        if !propose(door, Command::PutPoints(PutPoints { account: data[0].home.account, data: data.to_vec() })).await {
+            return;
+        }
+    }
+}
+
+async fn tidy(door: &Door<Replica>) {
+    let (published, now) = (door.replicated.local_state(), door.clock.now());
+    // One clock alone may be wrong, and what ends here is gone for good.
+    if tasks::blocking(move || published.state.monitoring().has_to_tidy(now)).await == Ok(true)
+        && let Some(not_after) = door.replicated.agreed_time().await
+    {
+        propose(door, Command::TidyMonitoring(TidyMonitoring { not_after })).await;
+    }
+}

@@ -1,0 +1,305 @@
+//! The audit trail as a log group of CloudWatch Logs. It has one stream, the records of the caller's account and region.
+
+use std::time::{Duration, Instant};
+
+use ::monitoring::{OverBudget, Pattern, Text};
+use api::answers;
+use api::logs::{DescribeLogGroupsInput, DescribeLogStreamsInput, FilterLogEventsInput};
+use audit::{Located, Page, Place, Search};
+use types::{ApiError, ErrorCode, Namespace, Steps, Timestamp, limits};
+
+use super::targets::{LOG_GROUP, On, Subject};
+use super::validate::{invalid, over_budget, page_size};
+use super::workers::offload;
+use crate::pipeline::authorize::Authorized;
+use crate::pipeline::macros::{no_resource, use_case};
+use crate::pipeline::validate::Constraints;
+use crate::pipeline::{Read, View};
+
+/// Records that one search of the trail reads.
+const WINDOW_RECORDS: usize = 1_000;
+/// Time for the records of other nodes to arrive. Newer ones are not shown, so that a reader who follows misses none.
+const ARRIVAL_MS: u64 = 1_000;
+/// Time after which a page ends although it is not full.
+const PAGE_TIME: Duration = Duration::from_secs(1);
+/// Days for which events are found, as in LookupEvents.
+const DAYS: u64 = 90;
+
+use_case! {
+    /// Names the log group.
+    DescribeLogGroups(DescribeLogGroupsInput => GroupsQuery) -> Groups = groups_query;
+    /// Names its stream.
+    DescribeLogStreams(DescribeLogStreamsInput => On<bool>) -> Streams = streams_query;
+    /// Reads the records that have a pattern, the oldest one first.
+    FilterLogEvents(FilterLogEventsInput => On<EventsQuery>) -> Events = events_query;
+}
+
+/// A search for groups: true if it finds the one that there is.
+pub(crate) struct GroupsQuery(bool);
+
+no_resource!(GroupsQuery);
+
+fn groups_query(input: DescribeLogGroupsInput, _: &Namespace) -> Result<GroupsQuery, ApiError> {
+    let has_start = input.log_group_name_prefix.is_none_or(|start| LOG_GROUP.starts_with(&start));
+    Ok(GroupsQuery(has_start && input.log_group_name_pattern.is_none_or(|part| LOG_GROUP.contains(&part))))
+}
+
+impl Read for DescribeLogGroups {
+    async fn act(query: Authorized<'_, GroupsQuery>, view: &View<'_>) -> Result<Groups, ApiError> {
+        let filters = view.state().monitoring().filters_from(&view.namespace, "").count();
+        let group = Group { arn: Subject::log_group(&view.namespace, LOG_GROUP).arn, created: created(view), filters };
+        Ok(Groups(Vec::from_iter(query.0.then_some(group))))
+    }
+}
+
+/// Time when the cluster began, which made its default key then.
+fn created(view: &View<'_>) -> u64 {
+    let key = view.state().cluster().and_then(|cluster| view.state().encryption_key(&cluster.default_key));
+    key.map_or(0, |key| key.created.as_millis())
+}
+
+/// The group that a request names by its name or its ARN.
+pub(super) fn group(given: Option<String>, home: &Namespace) -> Result<Subject, ApiError> {
+    let mut constraints = Constraints::default();
+    let given = constraints.required("logGroupName", given, 1..=2_048);
+    constraints.finish()?;
+    let name =
+        given.strip_prefix(&Subject::log_group(home, "").arn).map_or(&*given, |name| name.trim_end_matches(":*"));
+    Ok(Subject::log_group(home, name))
+}
+
+pub(super) fn pattern(text: &str) -> Result<Pattern, ApiError> {
+    let mut constraints = Constraints::default();
+    constraints.text("filterPattern", Some(text.to_owned()), 0..=1_024);
+    constraints.finish()?;
+    Pattern::parse(text).map_err(invalid)
+}
+
+/// The name that CloudTrail gives a stream.
+fn stream_of(home: &Namespace) -> String {
+    format!("{}_CloudTrail_{}", home.account, home.region)
+}
+
+fn streams_query(input: DescribeLogStreamsInput, home: &Namespace) -> Result<On<bool>, ApiError> {
+    let is_found = input.log_stream_name_prefix.is_none_or(|start| stream_of(home).starts_with(&start));
+    Ok(group(input.log_group_name.or(input.log_group_identifier), home)?.with(is_found))
+}
+
+impl Read for DescribeLogStreams {
+    async fn act(request: Authorized<'_, On<bool>>, view: &View<'_>) -> Result<Streams, ApiError> {
+        request.subject.must_be_the_log_group()?;
+        let name = stream_of(&view.namespace);
+        let stream = Stream { arn: format!("{}:log-stream:{name}", request.subject.arn), name, created: created(view) };
+        Ok(Streams(Vec::from_iter(request.asked.then_some(stream))))
+    }
+}
+
+#[derive(Clone)]
+pub(crate) struct EventsQuery {
+    has_stream: bool,
+    /// The first and the last millisecond.
+    from: u64,
+    until: u64,
+    /// Place of the last record that earlier pages have passed.
+    after: Option<Place>,
+    pattern: Pattern,
+    size: usize,
+}
+
+fn events_query(input: FilterLogEventsInput, home: &Namespace) -> Result<On<EventsQuery>, ApiError> {
+    let (mut constraints, stream) = (Constraints::default(), stream_of(home));
+    let mut time = |path: &str, given| constraints.number(path, given, 0..=i64::MAX).map(i64::unsigned_abs);
+    let (from, until) = (time("startTime", input.start_time), time("endTime", input.end_time));
+    let size = page_size(&mut constraints, "limit", input.limit, 10_000);
+    constraints.finish()?;
+    let opened = |token: String| {
+        let numbers: Option<Vec<u64>> = token.split('-').map(|number| number.parse().ok()).collect();
+        match numbers.as_deref() {
+            Some(&[time, node, sequence]) => Ok(Place { time: Timestamp::from_millis(time), node, sequence }),
+            _ => Err(invalid("The specified nextToken is invalid.")),
+        }
+    };
+    let query = EventsQuery {
+        has_stream: input.log_stream_names.is_none_or(|names| names.is_empty() || names.contains(&stream))
+            && input.log_stream_name_prefix.is_none_or(|start| stream.starts_with(&start)),
+        from: from.unwrap_or(0),
+        until: until.unwrap_or(u64::MAX),
+        after: input.next_token.map(opened).transpose()?,
+        pattern: pattern(&input.filter_pattern.unwrap_or_default())?,
+        size,
+    };
+    Ok(group(input.log_group_name.or(input.log_group_identifier), home)?.with(query))
+}
+
+impl Read for FilterLogEvents {
+    async fn act(request: Authorized<'_, On<EventsQuery>>, view: &View<'_>) -> Result<Events, ApiError> {
+        request.subject.must_be_the_log_group()?;
+        let (query, now, began) = (&request.asked, view.now.as_millis(), Instant::now());
+        let earliest = now.saturating_sub(DAYS * 24 * 60 * 60 * 1_000).max(query.from);
+        let from = query.after.map_or(earliest, |after| after.time.as_millis().max(earliest));
+        let end = query.until.min(now.saturating_sub(ARRIVAL_MS));
+        let mut windows = Windows { from, end, crowded: None };
+        let mut scan =
+            Scan { query: query.clone(), stream: stream_of(&view.namespace), events: Vec::new(), bytes: 0, last: None };
+        while query.has_stream && windows.from <= end {
+            let (records, through) = windows.next(view).await?;
+            let scanned = offload(view, move |steps| (scan.add(&records, steps), scan));
+            let is_full;
+            (is_full, scan) = scanned.await?;
+            match (is_full, scan.last) {
+                // An exhausted budget ends the page, and the next request continues from there.
+                (Ok(true) | Err(OverBudget), Some(last)) => return Ok(scan.page_until(last)),
+                (Err(error), None) => return Err(over_budget(error)),
+                (Ok(_), _) => {}
+            }
+            if through < end && began.elapsed() >= PAGE_TIME {
+                let time = Timestamp::from_millis(through);
+                return Ok(scan.page_until(Place { time, node: u64::MAX, sequence: u64::MAX }));
+            }
+        }
+        Ok(Events { events: scan.events, next_token: None })
+    }
+}
+
+/// A page of events that is being filled.
+struct Scan {
+    query: EventsQuery,
+    stream: String,
+    events: Vec<Event>,
+    bytes: usize,
+    /// The place of the last record that was examined.
+    last: Option<Place>,
+}
+
+impl Scan {
+    /// Adds the matches among `records`, which are ordered newest first. Returns whether the page is full.
+    fn add(&mut self, records: &[Located], steps: &Steps) -> Result<bool, OverBudget> {
+        let after = self.query.after;
+        for located in records.iter().rev().filter(|located| after.is_none_or(|after| located.place > after)) {
+            let text = Text::of_record(located);
+            if self.query.pattern.matches(&text, steps)? {
+                self.bytes += text.as_str().len();
+                let (id, at, message) =
+                    (located.event_id.clone(), located.place.time.as_millis(), text.as_str().to_owned());
+                self.events.push(Event { stream: self.stream.clone(), id, at, message });
+            }
+            self.last = Some(located.place);
+            if self.events.len() >= self.query.size || self.bytes >= limits::EVENTS_BYTES {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    fn page_until(self, Place { time, node, sequence }: Place) -> Events {
+        Events { events: self.events, next_token: Some(format!("{}-{node}-{sequence}", time.as_millis())) }
+    }
+}
+
+/// The trail in the order of time. A search finds the newest records first, so a window of time is halved until one
+/// search has all of it.
+struct Windows {
+    from: u64,
+    end: u64,
+    /// A time up to which there are too many records for one search.
+    crowded: Option<u64>,
+}
+
+impl Windows {
+    /// The records of the next window, the newest one first, and the last millisecond of the window.
+    async fn next(&mut self, view: &View<'_>) -> Result<(Vec<Located>, u64), ApiError> {
+        loop {
+            let crowded = self.crowded.filter(|crowded| *crowded >= self.from);
+            let until = crowded.map_or(self.end, |crowded| self.from.midpoint(crowded));
+            let mut page = find(view, self.from, until, None).await?;
+            if page.next.is_some() && until > self.from {
+                self.crowded = Some(page.records.last().map_or(until, |oldest| oldest.place.time.as_millis()));
+                continue;
+            }
+            // One millisecond cannot be halved.
+            while let Some(before) = page.next {
+                let more = find(view, self.from, until, Some(before)).await?;
+                page.records.extend(more.records);
+                page.next = more.next;
+            }
+            self.from = until + 1;
+            return Ok((page.records, until));
+        }
+    }
+}
+
+async fn find(view: &View<'_>, from: u64, until: u64, before: Option<Place>) -> Result<Page, ApiError> {
+    let search = Search {
+        account: Some(view.namespace.account),
+        region: Some(view.namespace.region.as_str().to_owned()),
+        attributes: Vec::new(),
+        from: Timestamp::from_millis(from),
+        until: Timestamp::from_millis(until),
+        before,
+        limit: WINDOW_RECORDS,
+    };
+    let unreadable =
+        |why: &str| ApiError::new(ErrorCode::ServiceUnavailable, format!("The audit trail cannot be read: {why}."));
+    let found = tokio::time::timeout_at(view.deadline.into(), view.recording.trail.find(&search)).await;
+    found.map_err(|_| unreadable("the search took too long"))?.map_err(|why| unreadable(&why.0))
+}
+
+pub(crate) struct Groups(Vec<Group>);
+
+struct Group {
+    arn: String,
+    created: u64,
+    filters: usize,
+}
+
+pub(crate) struct Streams(Vec<Stream>);
+
+struct Stream {
+    name: String,
+    arn: String,
+    created: u64,
+}
+
+pub(crate) struct Events {
+    events: Vec<Event>,
+    next_token: Option<String>,
+}
+
+struct Event {
+    stream: String,
+    id: String,
+    at: u64,
+    message: String,
+}
+
+answers! {
+    Groups: |groups| {
+        "logGroups": groups.0,
+    }
+    Group: |group| {
+        "logGroupName": LOG_GROUP,
+        "creationTime": group.created,
+        "metricFilterCount": group.filters,
+        "arn": format!("{}:*", group.arn),
+        "logGroupArn": group.arn,
+    }
+    Streams: |streams| {
+        "logStreams": streams.0,
+    }
+    Stream: |stream| {
+        "logStreamName": stream.name,
+        "creationTime": stream.created,
+        "arn": stream.arn,
+    }
+    Events: |page| {
+        "events": page.events,
+        "nextToken": page.next_token,
+    }
+    Event: |event| {
+        "logStreamName": event.stream,
+        "timestamp": event.at,
+        "message": event.message,
+        "ingestionTime": event.at,
+        "eventId": event.id,
+    }
+}

@@ -1,0 +1,218 @@
+//! Operations on metric filters.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use ::monitoring::{Pattern, Selector, Text, decimal};
+use api::answers;
+use api::logs::{DeleteMetricFilterInput, DescribeMetricFiltersInput, PutMetricFilterInput, TestMetricFilterInput};
+use state::{Command, Dimension, FilterTerms, Metric, MetricFilter};
+use types::{ApiError, Decimal, ErrorCode, Namespace};
+
+use super::log_group::{group, pattern};
+use super::targets::{LOG_GROUP, On};
+use super::validate::{self, NAME, invalid, over_budget, page, page_size};
+use super::workers::offload;
+use crate::pipeline::authorize::Authorized;
+use crate::pipeline::macros::{changes, no_resource, use_case};
+use crate::pipeline::validate::Constraints;
+use crate::pipeline::{Read, View};
+
+// Source of the bounds: CloudWatch Logs API reference.
+const FILTER_NAME: std::ops::RangeInclusive<usize> = 1..=512;
+const DIMENSIONS: usize = 3;
+const PAGE: u16 = 50;
+const TESTED_TEXTS: usize = 50;
+
+use_case! {
+    /// Lists filters by name.
+    DescribeMetricFilters(DescribeMetricFiltersInput => On<FiltersQuery>) -> Filters = filters_query;
+    /// Tries a pattern on texts of the caller.
+    TestMetricFilter(TestMetricFilterInput => Trial) -> Matches = trial;
+}
+
+changes! {
+    type Change = Option<Command>;
+
+    /// Makes or replaces a filter. It counts the records from now on.
+    PutMetricFilter(PutMetricFilterInput => On<(Arc<str>, FilterTerms)>) -> () = new_filter, change = |request, view| {
+        request.subject.must_be_the_log_group()?;
+        let (name, terms) = request.asked.clone();
+        Ok(Some(Command::PutMetricFilter(state::PutMetricFilter { home: view.namespace.clone(), name, terms: Some(terms) })))
+    };
+    /// Deletes a filter. Its points stay.
+    DeleteMetricFilter(DeleteMetricFilterInput => On<Arc<str>>) -> () = named_filter, change = |request, view| {
+        request.subject.must_be_the_log_group()?;
+        let (home, name) = (view.namespace.clone(), request.asked.clone());
+        match view.state().monitoring().filter(&home, &name) {
+            Some(_) => Ok(Some(Command::PutMetricFilter(state::PutMetricFilter { home, name, terms: None }))),
+            None => Err(ApiError::new(ErrorCode::ResourceNotFound, "The specified metric filter does not exist.")),
+        }
+    };
+}
+
+fn new_filter(input: PutMetricFilterInput, home: &Namespace) -> Result<On<(Arc<str>, FilterTerms)>, ApiError> {
+    let (mut constraints, mut given) = (Constraints::default(), input.metric_transformations.unwrap_or_default());
+    let name = constraints.required("filterName", input.filter_name, FILTER_NAME).into();
+    constraints.members("metricTransformations", Some(given.len()), 1..=1);
+    let (given, path) =
+        (given.pop().unwrap_or_default(), |member: &str| format!("metricTransformations.1.member.{member}"));
+    let namespace = constraints.required(&path("metricNamespace"), given.metric_namespace, NAME);
+    let metric_name = constraints.required(&path("metricName"), given.metric_name, NAME);
+    let value = constraints.required(&path("metricValue"), given.metric_value, 1..=100);
+    let unit = validate::unit(&mut constraints, &path("unit"), given.unit.as_deref());
+    constraints.members(&path("dimensions"), given.dimensions.as_ref().map(BTreeMap::len), 0..=DIMENSIONS);
+    let dimension = |(name, member)| Dimension {
+        name: constraints.required(&path("dimensions.key"), Some(name), NAME).into(),
+        value: constraints.required(&path("dimensions.value"), Some(member), NAME).into(),
+    };
+    let dimensions: Vec<Dimension> = given.dimensions.into_iter().flatten().map(dimension).collect();
+    constraints.finish()?;
+
+    let text = input.filter_pattern.unwrap_or_default();
+    pattern(&text)?.check_against_records().map_err(invalid)?;
+    validate::must_be_own(&namespace)?;
+    if Decimal::parse(&value).is_none() && Selector::parse(&value).is_none() {
+        return Err(invalid("The metricValue is a number, or a member of the record such as $.eventCount."));
+    }
+    if dimensions.iter().any(|dimension| Selector::parse(&dimension.value).is_none()) {
+        return Err(invalid("The value of a dimension is a member of the record, such as $.eventName."));
+    }
+    let fields = dimensions.iter().map(|dimension| &*dimension.value).chain([value.as_str()]);
+    fields.filter_map(Selector::parse).try_for_each(|field| field.check_against_records()).map_err(invalid)?;
+    let default_value = match given.default_value.map(decimal) {
+        Some(Some(number)) if dimensions.is_empty() => Some(number.to_string().into()),
+        Some(_) => return Err(invalid("A defaultValue is a number below 10^20, for a metric without dimensions.")),
+        None => None,
+    };
+    let metric = Metric { namespace: namespace.into(), name: metric_name.into(), dimensions };
+    let terms = FilterTerms { pattern: text.into(), metric, value: value.into(), default_value, unit };
+    Ok(group(input.log_group_name, home)?.with((name, terms)))
+}
+
+fn named_filter(input: DeleteMetricFilterInput, home: &Namespace) -> Result<On<Arc<str>>, ApiError> {
+    let mut constraints = Constraints::default();
+    let name = constraints.required("filterName", input.filter_name, FILTER_NAME);
+    constraints.finish()?;
+    Ok(group(input.log_group_name, home)?.with(name.into()))
+}
+
+pub(crate) struct FiltersQuery {
+    prefix: String,
+    namespace: Option<String>,
+    metric_name: Option<String>,
+    size: usize,
+    from: String,
+}
+
+fn filters_query(input: DescribeMetricFiltersInput, home: &Namespace) -> Result<On<FiltersQuery>, ApiError> {
+    let mut constraints = Constraints::default();
+    let from = input.next_token.map(|token| validate::opened(&token)).transpose();
+    let query = FiltersQuery {
+        prefix: constraints.text("filterNamePrefix", input.filter_name_prefix, FILTER_NAME).unwrap_or_default(),
+        namespace: input.metric_namespace,
+        metric_name: input.metric_name,
+        size: page_size(&mut constraints, "limit", input.limit, PAGE),
+        from: from.map_err(|error| invalid(error.message))?.unwrap_or_default(),
+    };
+    constraints.finish()?;
+    Ok(group(input.log_group_name.or_else(|| Some(LOG_GROUP.to_owned())), home)?.with(query))
+}
+
+impl Read for DescribeMetricFilters {
+    async fn act(request: Authorized<'_, On<FiltersQuery>>, view: &View<'_>) -> Result<Filters, ApiError> {
+        request.subject.must_be_the_log_group()?;
+        let query = &request.asked;
+        let is = |wanted: &Option<String>, text: &str| wanted.as_ref().is_none_or(|wanted| wanted == text);
+        let is_wanted = |filter: &&Arc<MetricFilter>| {
+            let metric = &filter.terms.metric;
+            filter.name.starts_with(&query.prefix)
+                && is(&query.namespace, &metric.namespace)
+                && is(&query.metric_name, &metric.name)
+        };
+        let wanted = view.state().monitoring().filters_from(&view.namespace, &query.from).filter(is_wanted);
+        let (filters, next_token) =
+            page(wanted.cloned().map(Listed), query.size, |filter| validate::token(&filter.0.name));
+        Ok(Filters { filters, next_token })
+    }
+}
+
+pub(crate) struct Trial {
+    pattern: Pattern,
+    texts: Arc<[String]>,
+}
+
+no_resource!(Trial);
+
+fn trial(input: TestMetricFilterInput, _: &Namespace) -> Result<Trial, ApiError> {
+    let (mut constraints, texts) = (Constraints::default(), input.log_event_messages.unwrap_or_default());
+    constraints.members("logEventMessages", Some(texts.len()), 1..=TESTED_TEXTS);
+    constraints.finish()?;
+    Ok(Trial { pattern: pattern(&input.filter_pattern.unwrap_or_default())?, texts: texts.into() })
+}
+
+impl Read for TestMetricFilter {
+    async fn act(trial: Authorized<'_, Trial>, view: &View<'_>) -> Result<Matches, ApiError> {
+        let (pattern, texts) = (trial.pattern.clone(), trial.texts.clone());
+        let tested = offload(view, move |steps| {
+            let mut found = Vec::new();
+            for (number, text) in (1..).zip(texts.iter()) {
+                if pattern.matches(&Text::new(text), steps).map_err(over_budget)? {
+                    found.push(Match(number, text.clone()));
+                }
+            }
+            Ok(Matches(found))
+        });
+        tested.await?
+    }
+}
+
+pub(crate) struct Filters {
+    filters: Vec<Listed>,
+    next_token: Option<String>,
+}
+
+struct Listed(Arc<MetricFilter>);
+
+struct Transformation<'a>(&'a FilterTerms);
+
+impl Transformation<'_> {
+    fn dimensions(&self) -> Option<BTreeMap<String, String>> {
+        let all = &self.0.metric.dimensions;
+        (!all.is_empty()).then(|| all.iter().map(|one| (one.name.to_string(), one.value.to_string())).collect())
+    }
+}
+
+pub(crate) struct Matches(Vec<Match>);
+
+struct Match(u64, String);
+
+answers! {
+    Filters: |page| {
+        "metricFilters": page.filters,
+        "nextToken": page.next_token,
+    }
+    Listed: |filter| {
+        "filterName": filter.0.name,
+        "filterPattern": filter.0.terms.pattern,
+        "metricTransformations": vec![Transformation(&filter.0.terms)],
+        "creationTime": filter.0.created.as_millis(),
+        "logGroupName": LOG_GROUP,
+    }
+    Transformation<'_>: |terms| {
+        "metricName": terms.0.metric.name,
+        "metricNamespace": terms.0.metric.namespace,
+        "metricValue": terms.0.value,
+        "defaultValue": terms.0.default_value.as_ref().and_then(|number| number.parse::<f64>().ok()),
+        "dimensions": terms.dimensions(),
+        "unit": terms.0.unit,
+    }
+    Matches: |matches| {
+        "matches": matches.0,
+    }
+    Match: |found| {
+        "eventNumber": found.0,
+        "eventMessage": found.1,
+        "extractedValues": BTreeMap::<String, String>::new(),
+    }
+}

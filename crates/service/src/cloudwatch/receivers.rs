@@ -1,0 +1,261 @@
+//! The receivers of messages that the operator allows, and the form in which a webhook gets one.
+//!
+//! A tenant names the receiver, and the connection comes from a node. So nothing is allowed until the operator lists
+//! it, and each connection goes to an address that was checked after its name was resolved (`egress.rs`).
+
+use std::time::Duration;
+
+use ::monitoring::iso_8601;
+use http::header::AUTHORIZATION;
+use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
+use lettre::Message;
+use net::{FetchError, Posted, Trust};
+use serde_json::{Map, Value, json};
+use state::{Notice, Subscription, Topic};
+use tokio::net::lookup_host;
+use tokio::time::timeout;
+use types::{Plaintext, Timestamp};
+
+use super::email::{MailServer, Mailer};
+use super::endpoint::{Endpoint, Webhook};
+use super::subscriptions::arn_of;
+use super::webhook_signature::Signer;
+use crate::pipeline::egress::{Destinations, LOOK_UP_TIMEOUT, Reach};
+
+/// Time for a receiver to take a message. Source: SNS developer guide.
+pub(super) const SEND_TIMEOUT: Duration = Duration::from_secs(15);
+// Deliveries that the settings forbid are retried, since the operator can still fix the settings.
+const ADDRESS_NOT_ALLOWED: &str = "the leader's [notify.smtp] settings are missing or do not allow the address";
+const HOST_NOT_ALLOWED: &str = "the leader's [notify] settings are missing or do not allow the host";
+
+/// The receivers that messages may go to.
+#[derive(Debug, Default)]
+pub struct NotifySettings {
+    /// Networks and hosts of webhooks; `None` for no webhook at all.
+    pub webhooks: Option<Destinations>,
+    /// True if a webhook may be on this machine.
+    pub allow_loopback: bool,
+    /// Authorities of webhooks in PEM; `None` for those of the system.
+    pub authorities: Option<String>,
+    /// Key for the signatures of webhook requests.
+    pub signing_key: Option<Plaintext>,
+    /// The server that takes e-mails; `None` for no e-mail at all.
+    pub mail: Option<MailServer>,
+}
+
+impl NotifySettings {
+    pub(super) fn destinations(&self) -> Destinations {
+        self.webhooks.clone().unwrap_or_else(Destinations::nowhere)
+    }
+}
+
+/// A failed delivery attempt. Neither text contains the path or the credentials of the endpoint.
+#[derive(Debug)]
+pub(super) struct Failure {
+    /// The cause, as the subscription's owner may see it.
+    pub(super) reason: String,
+    /// Details for the operator's log.
+    pub(super) detail: Option<String>,
+    /// True if another attempt with the same message cannot succeed.
+    pub(super) is_permanent: bool,
+}
+
+impl Failure {
+    pub(super) fn transient(reason: impl Into<String>) -> Self {
+        Self { reason: reason.into(), detail: None, is_permanent: false }
+    }
+
+    pub(super) fn permanent(reason: impl Into<String>) -> Self {
+        Self { is_permanent: true, ..Self::transient(reason) }
+    }
+
+    fn of_post(error: &FetchError) -> Self {
+        match error {
+            FetchError::Status(status) => {
+                let is_transient = status.is_server_error()
+                    || [StatusCode::REQUEST_TIMEOUT, StatusCode::TOO_MANY_REQUESTS].contains(status);
+                Self { is_permanent: !is_transient, ..Self::transient(format!("the receiver responded {status}")) }
+            }
+            FetchError::Address => Self::permanent("the URL is invalid"),
+            FetchError::Forbidden => Self::transient(HOST_NOT_ALLOWED),
+            FetchError::Timeout => Self::transient("the receiver timed out"),
+            _ => {
+                let cause = std::error::Error::source(error).map(|cause| format!(": {cause}")).unwrap_or_default();
+                Self { detail: Some(format!("{error}{cause}")), ..Self::transient("the HTTPS connection failed") }
+            }
+        }
+    }
+}
+
+/// A message that is encoded and signed for one receiver.
+pub(super) enum Outgoing {
+    Post { url: String, document: Box<Posted> },
+    Mail(Box<Message>),
+}
+
+pub(super) struct Receivers {
+    destinations: Destinations,
+    pub(super) reach: Reach,
+    allow_loopback: bool,
+    authorities: Option<String>,
+    signer: Option<Signer>,
+    mailer: Option<Mailer>,
+}
+
+impl Receivers {
+    pub(super) fn new(settings: NotifySettings, reach: Reach) -> Result<Self, String> {
+        Ok(Self {
+            destinations: settings.destinations(),
+            reach,
+            allow_loopback: settings.allow_loopback,
+            authorities: settings.authorities,
+            signer: settings.signing_key.map(|key| Signer::new(key.expose_secret())),
+            mailer: settings.mail.map(Mailer::new).transpose()?,
+        })
+    }
+
+    /// Returns whether messages may go to an endpoint. Nothing is sent to it.
+    pub(super) async fn allows(&self, endpoint: &Endpoint) -> bool {
+        let (host, port) = match endpoint {
+            Endpoint::Email(address) => return self.mailer.as_ref().is_some_and(|mailer| mailer.allows(address)),
+            Endpoint::Https(Webhook { host, .. }) if !self.destinations.may_have(host) => return false,
+            Endpoint::Https(Webhook { host, port, .. }) => (host.as_str(), *port),
+        };
+        let nodes = self.reach.nodes().await;
+        let found = timeout(LOOK_UP_TIMEOUT, lookup_host((host, port))).await;
+        found
+            .into_iter()
+            .flatten()
+            .flatten()
+            .any(|address| self.reach.allows(host, address, &nodes, self.allow_loopback))
+    }
+
+    /// Encodes a message, which takes milliseconds for a large one.
+    pub(super) fn prepare(
+        &self,
+        topic: &Topic,
+        subscription: &Subscription,
+        notice: &Notice,
+        now: Timestamp,
+    ) -> Result<Outgoing, Failure> {
+        match Endpoint::parse(&subscription.protocol, &subscription.endpoint).map_err(Failure::permanent)? {
+            Endpoint::Https(webhook) if !self.destinations.may_have(&webhook.host) => {
+                Err(Failure::transient(HOST_NOT_ALLOWED))
+            }
+            Endpoint::Https(Webhook { url, authorization, .. }) => {
+                let mut document = Box::new(self.document(topic, subscription, notice, now));
+                document.headers.extend(authorization.map(|value| (AUTHORIZATION, value)));
+                Ok(Outgoing::Post { url, document })
+            }
+            Endpoint::Email(to) => {
+                let mailer = self.mailer.as_ref().filter(|mailer| mailer.allows(&to));
+                let mailer = mailer.ok_or_else(|| Failure::transient(ADDRESS_NOT_ALLOWED))?;
+                Ok(Outgoing::Mail(Box::new(mailer.compose(to, &topic.terms.display_name, notice)?)))
+            }
+        }
+    }
+
+    pub(super) async fn send(&self, outgoing: Outgoing) -> Result<(), Failure> {
+        match (outgoing, &self.mailer) {
+            (Outgoing::Post { url, document }, _) => self.post(&url, *document).await,
+            (Outgoing::Mail(message), Some(mailer)) => mailer.send(*message).await,
+            (Outgoing::Mail(_), None) => Err(Failure::transient(ADDRESS_NOT_ALLOWED)),
+        }
+    }
+
+    fn document(&self, topic: &Topic, subscription: &Subscription, notice: &Notice, now: Timestamp) -> Posted {
+        let body = if subscription.is_raw { notice.text.message.to_string() } else { envelope(topic, notice) };
+        let (signer, timestamp) = (self.signer.as_ref(), (now.as_millis() / 1_000).to_string());
+        let texts = [
+            ("x-amz-sns-message-type", Some("Notification".to_owned())),
+            ("x-amz-sns-message-id", Some(notice.text.id.to_string())),
+            ("x-amz-sns-topic-arn", Some(topic.arn())),
+            ("x-amz-sns-subscription-arn", Some(arn_of(topic, subscription))),
+            ("x-amz-sns-rawdelivery", subscription.is_raw.then(|| "true".to_owned())),
+            ("x-conclave-signature", signer.and_then(|signer| signer.sign_body(topic, &body, subscription.is_raw))),
+            (
+                "x-conclave-signature-v2",
+                signer.map(|signer| signer.sign(&topic.arn(), &notice.text.id, &timestamp, &body)),
+            ),
+            ("x-conclave-timestamp", Some(timestamp)),
+        ];
+        let header = |(name, text): (_, Option<String>)| {
+            Some((HeaderName::from_static(name), HeaderValue::try_from(text?).ok()?))
+        };
+        let headers: HeaderMap = texts.into_iter().filter_map(header).collect();
+        Posted { media_type: "text/plain; charset=UTF-8", headers, body: body.into() }
+    }
+
+    async fn post(&self, url: &str, document: Posted) -> Result<(), Failure> {
+        let trust = self.authorities.as_deref().map_or(Trust::System { thumbprints: &[] }, Trust::Authorities);
+        let nodes = self.reach.nodes().await;
+        let may_reach = |host: &str, address| self.reach.allows(host, address, &nodes, self.allow_loopback);
+        net::post(url, trust, document, SEND_TIMEOUT, may_reach).await.map_err(|error| Failure::of_post(&error))
+    }
+}
+
+/// A message as SNS sends it, without the members that lead to AWS's own servers.
+fn envelope(topic: &Topic, notice: &Notice) -> String {
+    let text = &notice.text;
+    let mut envelope = json!({
+        "Type": "Notification",
+        "MessageId": &*text.id,
+        "TopicArn": topic.arn(),
+        "Message": &*text.message,
+        "Timestamp": iso_8601(notice.at),
+    });
+    if let Some(subject) = &text.subject {
+        envelope["Subject"] = (**subject).into();
+    }
+    if !text.attributes.is_empty() {
+        let typed = text
+            .attributes
+            .iter()
+            .map(|one| (one.name.to_string(), json!({ "Type": &*one.data_type, "Value": &*one.value })));
+        envelope["MessageAttributes"] = Value::Object(typed.collect::<Map<_, _>>());
+    }
+    envelope.to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn receivers(networks: &[&str], hosts: &[&str], allow_loopback: bool) -> Receivers {
+        let owned = |texts: &[&str]| texts.iter().map(|text| (*text).to_owned()).collect::<Vec<_>>();
+        let listed = Destinations::parse(Some(&owned(networks)), Some(&owned(hosts))).unwrap();
+        let settings = NotifySettings { webhooks: Some(listed.clone()), allow_loopback, ..NotifySettings::default() };
+        Receivers::new(settings, Reach::to(listed)).unwrap()
+    }
+
+    async fn allows(receivers: &Receivers, url: &str) -> bool {
+        receivers.allows(&Endpoint::parse("https", url).unwrap()).await
+    }
+
+    /// Addresses are only compared here. No connection is made.
+    #[tokio::test]
+    async fn only_listed_receivers_are_allowed() {
+        let listed = receivers(&["192.0.2.0/24"], &[], false);
+        assert!(allows(&listed, "https://192.0.2.7/hook").await);
+        assert!(!allows(&listed, "https://198.51.100.7/hook").await);
+
+        let everything = receivers(&["0.0.0.0/0", "::/0"], &["localhost"], false);
+        for never in ["127.0.0.1", "[::1]", "[::ffff:127.0.0.1]", "localhost", "169.254.169.254", "0.0.0.0"] {
+            assert!(!allows(&everything, &format!("https://{never}/")).await, "{never}");
+        }
+        assert!(allows(&receivers(&[], &["localhost"], true), "https://localhost:8443/").await);
+        assert!(!allows(&receivers(&[], &["localhost"], true), "https://127.0.0.1:8443/").await);
+
+        let default = Receivers::new(NotifySettings::default(), Reach::default()).unwrap();
+        assert!(!allows(&default, "https://192.0.2.7/hook").await);
+        assert!(!default.allows(&Endpoint::parse("email", "ann@example.com").unwrap()).await);
+    }
+
+    #[test]
+    fn only_server_errors_timeouts_and_throttling_are_retried() {
+        let is_permanent =
+            |code| Failure::of_post(&FetchError::Status(StatusCode::from_u16(code).unwrap())).is_permanent;
+        assert!([301, 400, 401, 403, 404, 410, 413].into_iter().all(is_permanent));
+        assert!(![408, 429, 500, 503].into_iter().any(is_permanent));
+    }
+}

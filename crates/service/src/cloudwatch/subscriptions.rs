@@ -1,0 +1,309 @@
+//! Operations on subscriptions.
+//!
+//! A receiver is one that the operator has allowed, so a subscription needs no confirmation.
+
+use std::sync::{Arc, OnceLock};
+
+use ::monitoring::FilterPolicy;
+use api::topics::{
+    GetSubscriptionAttributesInput, ListSubscriptionsByTopicInput, ListSubscriptionsInput,
+    SetSubscriptionAttributesInput, SubscribeInput, UnsubscribeInput,
+};
+use api::{RequestInput, answers};
+use state::{Applied, Command, Subscription, Topic};
+use types::{ApiError, ErrorCode, Namespace, limits};
+
+use super::endpoint::{Endpoint, masked, without_credentials};
+use super::targets::{On, Subject};
+use super::topics::{Attributes, one_page, topic};
+use super::validate::{self, invalid, page};
+use super::{Monitor, new_id};
+use crate::pipeline::authorize::{Action, Authorized, Conditions, Object, Target};
+use crate::pipeline::caller::{Answer, Caller};
+use crate::pipeline::macros::{changes, no_resource, use_case};
+use crate::pipeline::replicated::Replicated;
+use crate::pipeline::{Door, Plan, Read, UseCase, View, Write};
+
+const PAGE: usize = 100;
+const FILTER_POLICY_BYTES: usize = 8 << 10;
+const NOT_FINAL: &str = "Invalid parameter: Endpoint Reason: credentials in the URL work once the upgrade is final: \
+                         `conclave cluster upgrade finalize`.";
+const NOT_ALLOWED: &str = "Invalid parameter: Endpoint Reason: the nodes may not send to this receiver. The operator \
+                           allows receivers in the section [notify] of their configuration.";
+
+use_case! {
+    /// Lists the subscriptions of all topics.
+    ListSubscriptions(ListSubscriptionsInput => Listing) -> Subscriptions = listing;
+    /// Lists the subscriptions of one topic, which fit into one page.
+    ListSubscriptionsByTopic(ListSubscriptionsByTopicInput => On<()>) -> Subscriptions
+        = |input, home| one_page(input.next_token.as_deref()).and_then(|()| topic(input.topic_arn, home));
+    /// Describes a subscription.
+    GetSubscriptionAttributes(GetSubscriptionAttributesInput => On<String>) -> Attributes
+        = |input, home| subscription(input.subscription_arn, home);
+}
+
+changes! {
+    type Change = Option<Command>;
+
+    /// Ends a subscription, if it is there.
+    Unsubscribe(UnsubscribeInput => On<String>) -> () = |input, home| subscription(input.subscription_arn, home),
+        change = |request, view| {
+            let topic = request.subject.find_topic(view).filter(|topic| topic.subscription(&request.asked).is_some());
+            Ok(topic.map(|topic| with_subscriptions(topic, |all| all.retain(|one| *one.id != *request.asked))))
+        };
+    /// Changes an attribute of a subscription.
+    SetSubscriptionAttributes(SetSubscriptionAttributesInput => On<NewAttribute>) -> () = new_attribute,
+        change = |request, view| {
+            let NewAttribute { id, name, value } = &request.asked;
+            let (topic, known) = existing(&request.subject, id, view)?;
+            let mut changed = known.clone();
+            set(&mut changed, name, value)?;
+            if name.starts_with("FilterPolicy") {
+                check_filter_policy(&changed)?;
+            }
+            Ok(Some(with_subscriptions(topic, |all| all.iter_mut().filter(|one| *one == known).for_each(|one| *one = changed.clone()))))
+        };
+}
+
+impl<R: Replicated> Door<R> {
+    /// Subscribes a receiver, if the operator allows it. The name of a host is resolved only for a proved caller, and
+    /// only a caller that may subscribe learns the result.
+    pub(crate) async fn subscribe(
+        &self,
+        caller: &Caller,
+        input: SubscribeInput,
+    ) -> Result<Answer<Subscribed>, ApiError> {
+        self.prove(Some((&api::OPERATIONS[SubscribeInput::OPERATION], Action::Subscribe)), caller).await?;
+        let (protocol, endpoint) =
+            (input.protocol.as_deref().unwrap_or_default(), input.endpoint.as_deref().unwrap_or_default());
+        let is_allowed = match (self.extension::<OnceLock<Monitor>>().get(), Endpoint::parse(protocol, endpoint)) {
+            (Some(monitor), Ok(endpoint)) => monitor.receivers.allows(&endpoint).await,
+            _ => false,
+        };
+        match is_allowed {
+            true => self.write::<Subscribe<true>>(caller, input).await,
+            false => self.write::<Subscribe<false>>(caller, input).await,
+        }
+    }
+}
+
+/// Adds a receiver to a topic, unless it is there with the same attributes.
+struct Subscribe<const IS_ALLOWED: bool>;
+
+struct NewSubscription {
+    topic: Subject,
+    subscription: Subscription,
+    /// The endpoint for policy conditions. A user name could otherwise pose as an allowed host.
+    bare_endpoint: String,
+    has_attributes: bool,
+}
+
+impl Target for NewSubscription {
+    fn resource(&self) -> Option<&str> {
+        self.topic.resource()
+    }
+
+    fn object<'v>(&'v self, view: &'v View<'_>) -> Object<'v> {
+        self.topic.object(view)
+    }
+
+    fn conditions<'v>(&'v self, conditions: &mut Conditions<'_, 'v>, _: &'v View<'_>) {
+        conditions.set("sns:Protocol", &*self.subscription.protocol);
+        conditions.set("sns:Endpoint", self.bare_endpoint.as_str());
+    }
+}
+
+impl<const IS_ALLOWED: bool> UseCase for Subscribe<IS_ALLOWED> {
+    type Input = SubscribeInput;
+    type Request = NewSubscription;
+    type Output = Subscribed;
+
+    const ACTION: Action = Action::Subscribe;
+
+    fn parse(input: SubscribeInput, home: &Namespace) -> Result<NewSubscription, ApiError> {
+        let topic = Subject::topic_by_arn(home, "TopicArn", input.topic_arn)?;
+        let (protocol, endpoint) = (input.protocol.unwrap_or_default(), input.endpoint.unwrap_or_default());
+        Endpoint::parse(&protocol, &endpoint).map_err(invalid)?;
+        let (id, protocol, endpoint) = (new_id().into(), protocol.into(), endpoint.into());
+        let mut subscription =
+            Subscription { id, protocol, endpoint, is_raw: false, filter_policy: None, filters_body: false };
+        let attributes = input.attributes.unwrap_or_default();
+        attributes.iter().try_for_each(|(name, value)| set(&mut subscription, name, value))?;
+        check_filter_policy(&subscription)?;
+        let bare_endpoint = without_credentials(&subscription.endpoint);
+        Ok(NewSubscription { topic, subscription, bare_endpoint, has_attributes: !attributes.is_empty() })
+    }
+}
+
+impl<const IS_ALLOWED: bool> Write for Subscribe<IS_ALLOWED> {
+    fn plan(request: &Authorized<'_, NewSubscription>, view: &View<'_>) -> Result<Plan<Subscribed>, ApiError> {
+        let (topic, new) = (request.topic.existing_topic(view)?, &request.subscription);
+        if !IS_ALLOWED {
+            return Err(invalid(NOT_ALLOWED));
+        }
+        if view.state().level() < new.level() {
+            return Err(invalid(NOT_FINAL));
+        }
+        let all = &topic.terms.subscriptions;
+        match all.iter().find(|known| known.endpoint == new.endpoint) {
+            Some(known)
+                if request.has_attributes && *known != (Subscription { id: known.id.clone(), ..new.clone() }) =>
+            {
+                Err(invalid(
+                    "Invalid parameter: Attributes Reason: Subscription already exists with different attributes",
+                ))
+            }
+            Some(known) => Ok(Plan::Answer(Subscribed(arn_of(topic, known)))),
+            None if all.len() >= limits::SUBSCRIPTIONS_PER_TOPIC => {
+                Err(invalid(format!("A topic has at most {} subscriptions.", limits::SUBSCRIPTIONS_PER_TOPIC)))
+            }
+            None => Ok(Plan::Propose(with_subscriptions(topic, |all| all.push(new.clone())))),
+        }
+    }
+
+    fn output(applied: Applied, request: &NewSubscription, _: &View<'_>) -> Option<Subscribed> {
+        (applied == Applied::Noted).then(|| Subscribed(format!("{}:{}", request.topic.arn, request.subscription.id)))
+    }
+}
+
+pub(super) fn arn_of(topic: &Topic, subscription: &Subscription) -> String {
+    format!("{}:{}", topic.arn(), subscription.id)
+}
+
+fn with_subscriptions(topic: &Topic, change: impl FnOnce(&mut Vec<Subscription>)) -> Command {
+    let mut terms = topic.terms.clone();
+    change(&mut terms.subscriptions);
+    Command::PutTopic(topic.with(Some(terms)))
+}
+
+/// Sets an attribute.
+fn set(subscription: &mut Subscription, name: &str, value: &str) -> Result<(), ApiError> {
+    let refusal = |why: &str| Err(invalid(format!("Invalid parameter: Attributes Reason: {why}")));
+    match (name, value) {
+        ("RawMessageDelivery", _) => match value.to_ascii_lowercase().parse() {
+            Ok(is_raw) => subscription.is_raw = is_raw,
+            Err(_) => return refusal("RawMessageDelivery is true or false"),
+        },
+        ("FilterPolicy", "" | "{}") => subscription.filter_policy = None,
+        ("FilterPolicy", _) if value.len() > FILTER_POLICY_BYTES => return refusal("FilterPolicy has at most 8 KiB"),
+        ("FilterPolicy", _) => subscription.filter_policy = Some(value.into()),
+        ("FilterPolicyScope", "MessageAttributes" | "MessageBody") => {
+            subscription.filters_body = value == "MessageBody"
+        }
+        ("FilterPolicyScope", _) => return refusal("FilterPolicyScope is MessageAttributes or MessageBody"),
+        // Conclave lacks these features, so it accepts only the values that turn them off.
+        ("DeliveryPolicy" | "RedrivePolicy" | "ReplayPolicy", "" | "{}") | ("SubscriptionRoleArn", "") => {}
+        _ => return refusal("a subscription has RawMessageDelivery, FilterPolicy and FilterPolicyScope"),
+    }
+    Ok(())
+}
+
+/// Validates the filter policy together with its scope.
+fn check_filter_policy(subscription: &Subscription) -> Result<(), ApiError> {
+    let Some(policy) = &subscription.filter_policy else { return Ok(()) };
+    let parsed = FilterPolicy::parse(policy, subscription.filters_body);
+    parsed.map(drop).map_err(|cause| invalid(format!("Invalid parameter: Attributes Reason: FilterPolicy: {cause}")))
+}
+
+/// The topic and the id in the ARN of a subscription.
+fn subscription(arn: Option<String>, home: &Namespace) -> Result<On<String>, ApiError> {
+    let whole = Subject::topic_by_arn(home, "SubscriptionArn", arn)?.arn;
+    let parts = whole.rsplit_once(':').filter(|(topic, _)| topic.split(':').count() == 6);
+    let (topic, id) = parts.ok_or_else(|| invalid("Invalid parameter: SubscriptionId"))?;
+    Ok(Subject::topic_by_arn(home, "SubscriptionArn", Some(topic.to_owned()))?.with(id.to_owned()))
+}
+
+fn existing<'v>(topic: &Subject, id: &str, view: &'v View<'_>) -> Result<(&'v Topic, &'v Subscription), ApiError> {
+    let found = topic.find_topic(view).and_then(|topic| Some((topic.as_ref(), topic.subscription(id)?)));
+    found.ok_or_else(|| ApiError::new(ErrorCode::NotFound, "Subscription does not exist"))
+}
+
+pub(crate) struct NewAttribute {
+    id: String,
+    name: String,
+    value: String,
+}
+
+fn new_attribute(input: SetSubscriptionAttributesInput, home: &Namespace) -> Result<On<NewAttribute>, ApiError> {
+    let On { subject, asked: id, .. } = subscription(input.subscription_arn, home)?;
+    let (name, value) = (input.attribute_name.unwrap_or_default(), input.attribute_value.unwrap_or_default());
+    Ok(subject.with(NewAttribute { id, name, value }))
+}
+
+impl Read for GetSubscriptionAttributes {
+    async fn act(request: Authorized<'_, On<String>>, view: &View<'_>) -> Result<Attributes, ApiError> {
+        let (topic, found) = existing(&request.subject, &request.asked, view)?;
+        let scope = if found.filters_body { "MessageBody" } else { "MessageAttributes" };
+        let filter = found
+            .filter_policy
+            .iter()
+            .flat_map(|policy| [("FilterPolicy", policy.to_string()), ("FilterPolicyScope", scope.to_owned())]);
+        let always = [
+            ("SubscriptionArn", arn_of(topic, found)),
+            ("TopicArn", topic.arn()),
+            ("Owner", topic.home.account.to_string()),
+            ("Protocol", found.protocol.to_string()),
+            ("Endpoint", masked(&found.endpoint)),
+            ("RawMessageDelivery", found.is_raw.to_string()),
+            ("PendingConfirmation", "false".to_owned()),
+            ("ConfirmationWasAuthenticated", "true".to_owned()),
+        ];
+        Ok(Attributes::of(always.into_iter().chain(filter)))
+    }
+}
+
+/// A page of all subscriptions, by the name of the topic that it begins with.
+pub(crate) struct Listing(String);
+
+no_resource!(Listing);
+
+fn listing(input: ListSubscriptionsInput, _: &Namespace) -> Result<Listing, ApiError> {
+    let from = input.next_token.filter(|token| !token.is_empty()).map(|token| validate::opened(&token)).transpose();
+    Ok(Listing(from.map_err(|_| invalid("Invalid parameter: NextToken"))?.unwrap_or_default()))
+}
+
+impl Read for ListSubscriptions {
+    async fn act(request: Authorized<'_, Listing>, view: &View<'_>) -> Result<Subscriptions, ApiError> {
+        let topics = view.state().monitoring().topics_from(&view.namespace, &request.0);
+        let topics = topics.filter(|topic| !topic.terms.subscriptions.is_empty());
+        let (topics, next_token) =
+            page(topics, PAGE / limits::SUBSCRIPTIONS_PER_TOPIC, |topic| validate::token(&topic.name));
+        Ok(Subscriptions { listed: topics.into_iter().flat_map(listed).collect(), next_token })
+    }
+}
+
+impl Read for ListSubscriptionsByTopic {
+    async fn act(request: Authorized<'_, On<()>>, view: &View<'_>) -> Result<Subscriptions, ApiError> {
+        Ok(Subscriptions { listed: listed(request.subject.existing_topic(view)?).collect(), next_token: None })
+    }
+}
+
+fn listed(topic: &Arc<Topic>) -> impl Iterator<Item = Listed> {
+    topic.terms.subscriptions.iter().map(|subscription| Listed(topic.clone(), subscription.clone()))
+}
+
+pub(crate) struct Subscribed(String);
+
+pub(crate) struct Subscriptions {
+    listed: Vec<Listed>,
+    next_token: Option<String>,
+}
+
+struct Listed(Arc<Topic>, Subscription);
+
+answers! {
+    Subscribed: |subscribed| {
+        "SubscriptionArn": subscribed.0,
+    }
+    Subscriptions: |page| {
+        "Subscriptions": page.listed,
+        "NextToken": page.next_token,
+    }
+    Listed: |listed| {
+        "SubscriptionArn": arn_of(&listed.0, &listed.1),
+        "Owner": listed.0.home.account,
+        "Protocol": listed.1.protocol,
+        "Endpoint": masked(&listed.1.endpoint),
+        "TopicArn": listed.0.arn(),
+    }
+}

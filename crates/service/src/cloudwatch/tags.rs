@@ -1,0 +1,130 @@
+//! Tags of alarms, topics and the log group.
+
+use std::collections::BTreeMap;
+
+use api::{Output, Writer, answers, logs, monitoring, topics};
+use state::{AlarmChange, Command, TopicTerms};
+use types::{ApiError, ErrorCode, Namespace, Tag, limits};
+
+use super::alarms::edit;
+use super::log_group::group;
+use super::targets::{On, Subject};
+use super::validate::{self, invalid};
+use crate::pipeline::authorize::Authorized;
+use crate::pipeline::macros::{changes, use_case};
+use crate::pipeline::validate::Constraints;
+use crate::pipeline::{Read, View};
+use crate::secrets::messages::TagInput;
+
+use_case! {
+    /// Lists the tags of an alarm.
+    ListAlarmTags(monitoring::ListTagsForResourceInput => On<()>) -> Tags
+        = |input, home| Ok(alarm(input.resource_arn, home)?.with(()));
+    /// Lists the tags of a topic.
+    ListTopicTags(topics::ListTagsForResourceInput => On<()>) -> Tags
+        = |input, home| Ok(topic(input.resource_arn, home)?.with(()));
+    /// Lists the tags of the log group, which has none. Terraform calls this when it reads the group.
+    ListLogGroupTags(logs::ListTagsForResourceInput => On<()>) -> LogGroupTags
+        = |input, home| Ok(group(input.resource_arn, home)?.with(()));
+}
+
+changes! {
+    type Change = Option<Command>;
+
+    /// Adds tags to an alarm, or gives its tags other values.
+    TagAlarm(monitoring::TagResourceInput => On<()>) -> Done
+        = |input, home| tag(alarm(input.resource_arn, home)?, input.tags), change = retag_alarm;
+    /// Takes tags off an alarm.
+    UntagAlarm(monitoring::UntagResourceInput => On<()>) -> Done
+        = |input, home| untag(alarm(input.resource_arn, home)?, input.tag_keys), change = retag_alarm;
+    /// Adds tags to a topic, or gives its tags other values.
+    TagTopic(topics::TagResourceInput => On<()>) -> Done
+        = |input, home| tag(topic(input.resource_arn, home)?, input.tags), change = retag_topic;
+    /// Takes tags off a topic.
+    UntagTopic(topics::UntagResourceInput => On<()>) -> Done
+        = |input, home| untag(topic(input.resource_arn, home)?, input.tag_keys), change = retag_topic;
+}
+
+impl Read for ListAlarmTags {
+    async fn act(request: Authorized<'_, On<()>>, view: &View<'_>) -> Result<Tags, ApiError> {
+        // A deleted alarm has no tags, and is no error. Source: recorded from AWS.
+        let was_there =
+            || view.state().monitoring().alarm_events(&view.namespace).any(|event| event.alarm == request.subject.name);
+        tags_after(&request, view).or_else(|error| was_there().then(Vec::new).ok_or(error)).map(Tags)
+    }
+}
+
+impl Read for ListTopicTags {
+    async fn act(request: Authorized<'_, On<()>>, view: &View<'_>) -> Result<Tags, ApiError> {
+        tags_after(&request, view).map(Tags)
+    }
+}
+
+impl Read for ListLogGroupTags {
+    async fn act(request: Authorized<'_, On<()>>, _: &View<'_>) -> Result<LogGroupTags, ApiError> {
+        request.subject.must_be_the_log_group().map(|()| LogGroupTags(BTreeMap::new()))
+    }
+}
+
+fn alarm(arn: Option<String>, home: &Namespace) -> Result<Subject, ApiError> {
+    let mut constraints = Constraints::default();
+    let arn = constraints.required("resourceARN", arn, 1..=1_024);
+    constraints.finish().map(|()| Subject::alarm_by_arn(home, arn))
+}
+
+fn topic(arn: Option<String>, home: &Namespace) -> Result<Subject, ApiError> {
+    Subject::topic_by_arn(home, "ResourceArn", arn)
+}
+
+fn tag(subject: Subject, given: Option<Vec<TagInput>>) -> Result<On<()>, ApiError> {
+    Ok(On { tags: validate::tags(given)?, ..subject.with(()) })
+}
+
+fn untag(subject: Subject, given: Option<Vec<String>>) -> Result<On<()>, ApiError> {
+    let mut constraints = Constraints::default();
+    let tag_keys = crate::pipeline::validate::tags::take_keys(&mut constraints, given);
+    constraints.finish().map(|()| On { tag_keys, ..subject.with(()) })
+}
+
+/// The tags that the subject has after a request.
+fn tags_after(request: &On<()>, view: &View<'_>) -> Result<Vec<Tag>, ApiError> {
+    let none = || ApiError::new(ErrorCode::ResourceNotFound, "Resource does not exist");
+    let stays = |tag: &&Tag| !request.tag_keys.contains(&tag.key) && request.tags.iter().all(|new| new.key != tag.key);
+    let kept = request.subject.tags(view).ok_or_else(none)?.iter().filter(stays);
+    let tags: Vec<Tag> = kept.chain(&request.tags).cloned().collect();
+    if tags.len() > limits::TAGS_PER_REQUEST {
+        return Err(invalid(format!("A resource has at most {} tags.", limits::TAGS_PER_REQUEST)));
+    }
+    Ok(tags)
+}
+
+fn retag_alarm(request: &On<()>, view: &View<'_>) -> Result<Option<Command>, ApiError> {
+    let tags = tags_after(request, view)?;
+    Ok(request.subject.find_alarm(view).and_then(|alarm| edit(view, vec![alarm.edit(AlarmChange::Retag { tags })])))
+}
+
+fn retag_topic(request: &On<()>, view: &View<'_>) -> Result<Option<Command>, ApiError> {
+    let (tags, topic) = (tags_after(request, view)?, request.subject.existing_topic(view)?);
+    Ok(Some(Command::PutTopic(topic.with(Some(TopicTerms { tags, ..topic.terms.clone() })))))
+}
+
+pub(crate) struct Tags(Vec<Tag>);
+
+pub(crate) struct LogGroupTags(BTreeMap<String, String>);
+
+/// An answer that is a structure without members in AWS's model.
+#[derive(Default)]
+pub(crate) struct Done;
+
+impl Output for Done {
+    fn members(&self, _: &mut dyn Writer) {}
+}
+
+answers! {
+    Tags: |tags| {
+        "Tags": tags.0,
+    }
+    LogGroupTags: |tags| {
+        "tags": tags.0,
+    }
+}

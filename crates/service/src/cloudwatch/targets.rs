@@ -1,0 +1,146 @@
+//! The objects of requests: alarms, topics and the log group, as policies see them.
+
+use std::sync::Arc;
+
+use state::{Alarm, Topic};
+use types::{ApiError, ErrorCode, Namespace, Tag};
+
+use super::validate::invalid;
+use crate::pipeline::View;
+use crate::pipeline::authorize::{Conditions, Object, Target};
+
+/// Name of the only log group.
+pub(crate) const LOG_GROUP: &str = "conclave/cloudtrail";
+/// Characters of an ARN.
+const ARN_CHARS: usize = 1_024;
+
+/// An alarm, a topic or a log group. It may not exist.
+#[derive(Clone)]
+pub(crate) struct Subject {
+    kind: Kind,
+    /// The name; empty for an ARN of another account or region, which names nothing here.
+    pub(super) name: Arc<str>,
+    pub(super) arn: String,
+}
+
+#[derive(Clone, Copy)]
+enum Kind {
+    Alarm,
+    Topic,
+    LogGroup,
+}
+
+/// A request on one subject.
+pub(crate) struct On<T> {
+    pub(super) subject: Subject,
+    /// The tags that the request sets.
+    pub(super) tags: Vec<Tag>,
+    /// The keys of the tags that it takes off.
+    pub(super) tag_keys: Vec<Arc<str>>,
+    /// All else that it says.
+    pub(super) asked: T,
+}
+
+impl Subject {
+    pub(super) fn alarm(home: &Namespace, name: &str) -> Self {
+        Self { kind: Kind::Alarm, name: name.into(), arn: Alarm::arn_of(home, name) }
+    }
+
+    pub(super) fn topic(home: &Namespace, name: &str) -> Self {
+        Self { kind: Kind::Topic, name: name.into(), arn: Topic::arn_of(home, name) }
+    }
+
+    pub(super) fn log_group(home: &Namespace, name: &str) -> Self {
+        let arn = format!("arn:aws:logs:{}:{}:log-group:{name}", home.region, home.account);
+        Self { kind: Kind::LogGroup, name: name.into(), arn }
+    }
+
+    pub(super) fn alarm_by_arn(home: &Namespace, arn: String) -> Self {
+        let name = arn.strip_prefix(&Alarm::arn_of(home, "")).unwrap_or_default().into();
+        Self { kind: Kind::Alarm, name, arn }
+    }
+
+    /// The topic that a member names, with the errors of SNS.
+    pub(super) fn topic_by_arn(home: &Namespace, member: &str, arn: Option<String>) -> Result<Self, ApiError> {
+        let refusal = |why: &str| Err(invalid(format!("Invalid parameter: {member} Reason: {why}")));
+        let Some(arn) = arn else { return refusal("no value for required parameter") };
+        match arn.split(':').count() {
+            _ if arn.len() > ARN_CHARS => refusal("An ARN has at most 1024 characters"),
+            count @ ..6 => refusal(&format!("An ARN must have at least 6 elements, not {count}")),
+            _ => {
+                let name = arn.strip_prefix(&Topic::arn_of(home, "")).unwrap_or_default().into();
+                Ok(Self { kind: Kind::Topic, name, arn })
+            }
+        }
+    }
+
+    /// A request on this subject.
+    pub(super) const fn with<T>(self, asked: T) -> On<T> {
+        On { subject: self, tags: Vec::new(), tag_keys: Vec::new(), asked }
+    }
+
+    pub(super) fn find_alarm<'v>(&self, view: &'v View<'_>) -> Option<&'v Arc<Alarm>> {
+        view.state().monitoring().alarm(&view.namespace, &self.name)
+    }
+
+    pub(super) fn find_topic<'v>(&self, view: &'v View<'_>) -> Option<&'v Arc<Topic>> {
+        view.state().monitoring().topic(&view.namespace, &self.name)
+    }
+
+    /// The topic, which must be there.
+    pub(super) fn existing_topic<'v>(&self, view: &'v View<'_>) -> Result<&'v Arc<Topic>, ApiError> {
+        self.find_topic(view).ok_or_else(|| ApiError::new(ErrorCode::NotFound, "Topic does not exist"))
+    }
+
+    /// Refuses every log group but the one that there is.
+    pub(super) fn must_be_the_log_group(&self) -> Result<(), ApiError> {
+        let none = || ApiError::new(ErrorCode::ResourceNotFound, "The specified log group does not exist.");
+        (*self.name == *LOG_GROUP).then_some(()).ok_or_else(none)
+    }
+
+    /// The tags; `None` if the subject does not exist.
+    pub(super) fn tags<'v>(&self, view: &'v View<'_>) -> Option<&'v [Tag]> {
+        match self.kind {
+            Kind::Alarm => self.find_alarm(view).map(|alarm| alarm.tags.as_slice()),
+            Kind::Topic => self.find_topic(view).map(|topic| topic.terms.tags.as_slice()),
+            Kind::LogGroup => None,
+        }
+    }
+}
+
+impl Target for Subject {
+    fn resource(&self) -> Option<&str> {
+        Some(&self.arn)
+    }
+
+    fn object<'v>(&'v self, view: &'v View<'_>) -> Object<'v> {
+        if let Kind::Topic = self.kind
+            && let Some(topic) = self.find_topic(view)
+        {
+            return Object::Topic { arn: &self.arn, topic };
+        }
+        let arn = match self.kind {
+            // Policies of AWS name a log group together with its streams.
+            Kind::LogGroup => format!("{}:*", self.arn).into(),
+            Kind::Alarm | Kind::Topic => self.arn.as_str().into(),
+        };
+        Object::Named { arn, tags: self.tags(view).unwrap_or_default() }
+    }
+}
+
+impl<T> Target for On<T> {
+    fn resource(&self) -> Option<&str> {
+        self.subject.resource()
+    }
+
+    fn object<'v>(&'v self, view: &'v View<'_>) -> Object<'v> {
+        self.subject.object(view)
+    }
+
+    fn conditions<'v>(&'v self, conditions: &mut Conditions<'_, 'v>, _: &'v View<'_>) {
+        match self.tag_keys.as_slice() {
+            [] => conditions.request_tags(&self.tags),
+            keys => conditions.set_many("aws:TagKeys", keys.iter().map(|key| &**key)),
+        }
+    }
+}

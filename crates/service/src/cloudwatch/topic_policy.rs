@@ -1,0 +1,111 @@
+//! Topic policies: validation, the default policy, and their effect on the state changes of alarms.
+//!
+//! A topic with the default policy stores none. Its account's alarms may publish to it, and identity policies decide
+//! everything else.
+
+use std::sync::Arc;
+
+use ::monitoring::NewState;
+use policy::{Kind, Policy};
+use serde_json::{Value, json};
+use state::{Alarm, AlarmEdit, Document, Monitoring, Topic};
+use types::{AccountId, ApiError, Steps, Timestamp};
+
+use super::new_id;
+use super::validate::invalid;
+use crate::iam::principals::missing_principal;
+use crate::pipeline::View;
+use crate::pipeline::authorize::authorize_alarm;
+
+/// Source: the quotas of Amazon SNS.
+const POLICY_BYTES: usize = 30 << 10;
+/// Steps for topic policies after which SetAlarmState leaves the remaining composite alarms to the leader.
+const PLAN_STEPS: u64 = 1 << 22;
+
+/// A policy that the cluster can enforce.
+pub(crate) struct TopicPolicy {
+    text: Arc<str>,
+    policy: Policy,
+}
+
+impl TopicPolicy {
+    /// Parses the value of the attribute `Policy`. Returns `None` for an empty value or the default policy.
+    pub(super) fn parse(text: &str, topic_arn: &str, owner: AccountId) -> Result<Option<Self>, ApiError> {
+        if text.len() > POLICY_BYTES {
+            return Err(rejected(&format!("a topic policy has at most {POLICY_BYTES} bytes")));
+        }
+        if text.is_empty() {
+            return Ok(None);
+        }
+        let policy = Policy::parse(text, Kind::Resource).map_err(|error| rejected(&error.to_string()))?;
+        if serde_json::from_str::<Value>(text).is_ok_and(|given| given == default_policy(topic_arn, owner)) {
+            return Ok(None);
+        }
+        policy.check_for_topic(owner).map_err(|cause| rejected(&cause))?;
+        Ok(Some(Self { text: text.into(), policy }))
+    }
+
+    /// Binds the policy to the users and roles that it names, which must exist.
+    pub(super) fn document(&self, view: &View<'_>) -> Result<Document, ApiError> {
+        if let Some(id) = view.state().gone_principal(&self.policy) {
+            return Err(rejected(&format!("the principal {id} has been deleted")));
+        }
+        if let Some(missing) = missing_principal(&self.text, &self.policy, view) {
+            return Err(rejected(&missing.to_string()));
+        }
+        let document = view.state().topic_policy_document(view.namespace.account, self.text.clone());
+        document.map_err(|error| rejected(&error.message))
+    }
+}
+
+fn rejected(cause: &str) -> ApiError {
+    invalid(format!("Invalid parameter: Policy Error: {cause}"))
+}
+
+/// Returns the value of the attribute `Policy`.
+pub(super) fn policy_text(topic: &Topic, view: &View<'_>) -> String {
+    match &topic.terms.policy {
+        Some(document) => view.state().shown(topic.home.account, document).to_string(),
+        None => default_policy(&topic.arn(), topic.home.account).to_string(),
+    }
+}
+
+/// AWS's default policy. Terraform sets this document when it destroys an `aws_sns_topic_policy`.
+fn default_policy(topic_arn: &str, owner: AccountId) -> Value {
+    let actions = [
+        "GetTopicAttributes",
+        "SetTopicAttributes",
+        "AddPermission",
+        "RemovePermission",
+        "DeleteTopic",
+        "Subscribe",
+        "ListSubscriptionsByTopic",
+        "Publish",
+        "Receive",
+    ];
+    let statement = json!({
+        "Sid": "__default_statement_ID",
+        "Effect": "Allow",
+        "Principal": { "AWS": "*" },
+        "Action": actions.map(|name| format!("SNS:{name}")),
+        "Resource": topic_arn,
+        "Condition": { "StringEquals": { "AWS:SourceOwner": owner.to_string() } },
+    });
+    json!({ "Version": "2008-10-17", "Id": "__default_policy_ID", "Statement": [statement] })
+}
+
+/// Returns the edit that gives an alarm a new state, with the decisions of its topics' policies.
+pub(super) fn state_edit(all: &Monitoring, alarm: &Alarm, next: NewState, now: Timestamp, spent: &Steps) -> AlarmEdit {
+    let decisions = authorize_alarm(all, alarm, next.value, now, spent);
+    next.edit(alarm, new_id(), now, decisions)
+}
+
+/// Returns the edits for the first of `changes`, and for as many of the others as fit into the budget of a plan.
+pub(super) fn state_edits(changes: impl Iterator<Item = (Arc<Alarm>, NewState)>, view: &View<'_>) -> Vec<AlarmEdit> {
+    let steps = Steps::new(PLAN_STEPS);
+    let affordable = changes.take_while(|_| !steps.are_spent());
+    let all = view.state().monitoring();
+    let edits = affordable.map(|(alarm, next)| state_edit(all, &alarm, next, view.now, &steps)).collect();
+    view.work.steps.take(PLAN_STEPS - steps.left());
+    edits
+}

@@ -1,0 +1,221 @@
+//! Operations on topics.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use api::answers;
+use api::topics::{
+    CreateTopicInput, DeleteTopicInput, GetTopicAttributesInput, ListTopicsInput, SetTopicAttributesInput,
+};
+use state::{Applied, Command, PutTopic, TopicTerms};
+use types::{ApiError, Namespace};
+
+use super::targets::{On, Subject};
+use super::topic_policy::{TopicPolicy, policy_text};
+use super::validate::{self, invalid};
+use crate::pipeline::authorize::{Action, Authorized, also_allowed, may_tag};
+use crate::pipeline::macros::{changes, no_resource, use_case};
+use crate::pipeline::{Plan, Read, View, Write};
+
+const DISPLAY_NAME: &str = "DisplayName";
+const DISPLAY_NAME_CHARS: usize = 100;
+const POLICY: &str = "Policy";
+/// The protocols whose names start the attributes for delivery status logging.
+const FEEDBACK_PROTOCOLS: [&str; 5] = ["Application", "Firehose", "HTTP", "Lambda", "SQS"];
+
+use_case! {
+    /// Makes a topic, unless it is there with the same terms.
+    CreateTopic(CreateTopicInput => On<Settings>) -> NamedTopic = new_topic;
+    /// Lists all topics of a region, which fit into one page.
+    ListTopics(ListTopicsInput => AllTopics) -> Topics
+        = |input, _| one_page(input.next_token.as_deref()).map(|()| AllTopics);
+    /// Describes a topic.
+    GetTopicAttributes(GetTopicAttributesInput => On<()>) -> Attributes = |input, home| topic(input.topic_arn, home);
+}
+
+changes! {
+    type Change = Option<Command>;
+
+    /// Deletes a topic with its subscriptions, if it is there.
+    DeleteTopic(DeleteTopicInput => On<()>) -> () = |input, home| topic(input.topic_arn, home),
+        change = |request, view| Ok(request.subject.find_topic(view).map(|topic| Command::PutTopic(topic.with(None))));
+    /// Changes the display name or the policy of a topic.
+    SetTopicAttributes(SetTopicAttributesInput => On<Settings>) -> () = new_attribute, change = |request, view| {
+        let topic = request.subject.existing_topic(view)?;
+        let terms = changed_terms(request, &topic.terms, view)?;
+        Ok((terms != topic.terms).then(|| Command::PutTopic(topic.with(Some(terms)))))
+    };
+}
+
+pub(crate) struct AllTopics;
+
+no_resource!(AllTopics);
+
+pub(super) fn is_topic_name(name: &str) -> bool {
+    (1..=256).contains(&name.len()) && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
+}
+
+pub(super) fn topic(arn: Option<String>, home: &Namespace) -> Result<On<()>, ApiError> {
+    Ok(Subject::topic_by_arn(home, "TopicArn", arn)?.with(()))
+}
+
+/// Refuses a token for a listing that never gives one.
+pub(super) fn one_page(token: Option<&str>) -> Result<(), ApiError> {
+    if token.is_none_or(str::is_empty) { Ok(()) } else { Err(invalid("Invalid parameter: NextToken")) }
+}
+
+/// The attributes that a request sets.
+#[derive(Default)]
+pub(crate) struct Settings {
+    display_name: Option<Arc<str>>,
+    /// `Some(None)` restores the default policy.
+    policy: Option<Option<TopicPolicy>>,
+}
+
+impl Settings {
+    fn set(&mut self, name: &str, value: &str, topic: &Subject, home: &Namespace) -> Result<(), ApiError> {
+        match name {
+            DISPLAY_NAME => self.display_name = Some(display_name(value)?),
+            POLICY => self.policy = Some(TopicPolicy::parse(value, &topic.arn, home.account)?),
+            _ => check_neutral(name, value)?,
+        }
+        Ok(())
+    }
+}
+
+fn display_name(value: &str) -> Result<Arc<str>, ApiError> {
+    let fits = value.chars().count() <= DISPLAY_NAME_CHARS && !value.chars().any(char::is_control);
+    let unfit = || invalid("Invalid parameter: DisplayName Reason: it has at most 100 characters, on one line");
+    fits.then(|| value.into()).ok_or_else(unfit)
+}
+
+/// Accepts an attribute of a feature that Conclave lacks only if the value turns the feature off. Terraform sets several
+/// of them on every topic.
+fn check_neutral(name: &str, value: &str) -> Result<(), ApiError> {
+    let feedback = FEEDBACK_PROTOCOLS.iter().find_map(|protocol| name.strip_prefix(protocol));
+    let (feature, neutral) = match (name, feedback) {
+        (_, Some("SuccessFeedbackSampleRate")) => ("delivery status logging", "0"),
+        (_, Some("SuccessFeedbackRoleArn" | "FailureFeedbackRoleArn")) => ("delivery status logging", ""),
+        ("FifoTopic" | "ContentBasedDeduplication", _) => ("FIFO topics", "false"),
+        ("FifoThroughputScope", _) => ("FIFO topics", ""),
+        ("ArchivePolicy", _) => ("message archives", "{}"),
+        ("DeliveryPolicy", _) => ("delivery policies", "{}"),
+        ("DataProtectionPolicy", _) => ("data protection policies", ""),
+        ("KmsMasterKeyId", _) => ("KMS keys for topics (all stored messages are encrypted)", ""),
+        ("SignatureVersion", _) => ("SNS signatures (webhooks get an HMAC instead)", ""),
+        ("TracingConfig", _) => ("tracing", "PassThrough"),
+        _ => return Err(invalid("Invalid parameter: AttributeName Reason: a topic has DisplayName and Policy")),
+    };
+    if value.is_empty() || value == neutral {
+        return Ok(());
+    }
+    Err(invalid(format!("Invalid parameter: {name} Reason: Conclave does not support {feature}. Leave it unset.")))
+}
+
+fn new_topic(input: CreateTopicInput, home: &Namespace) -> Result<On<Settings>, ApiError> {
+    let name = input.name.filter(|name| is_topic_name(name)).ok_or_else(|| invalid("Invalid parameter: Topic Name"))?;
+    check_neutral("DataProtectionPolicy", &input.data_protection_policy.unwrap_or_default())?;
+    let (topic, mut settings) = (Subject::topic(home, &name), Settings::default());
+    input.attributes.iter().flatten().try_for_each(|(name, value)| settings.set(name, value, &topic, home))?;
+    Ok(On { tags: validate::tags(input.tags)?, ..topic.with(settings) })
+}
+
+fn new_attribute(input: SetTopicAttributesInput, home: &Namespace) -> Result<On<Settings>, ApiError> {
+    let (topic, mut settings) = (Subject::topic_by_arn(home, "TopicArn", input.topic_arn)?, Settings::default());
+    settings.set(
+        &input.attribute_name.unwrap_or_default(),
+        &input.attribute_value.unwrap_or_default(),
+        &topic,
+        home,
+    )?;
+    Ok(topic.with(settings))
+}
+
+/// Applies the attributes of a request to `before`.
+///
+/// A policy grants permissions, so setting one needs `sns:AddPermission`. Otherwise a caller who may only rename a topic
+/// could subscribe to it.
+fn changed_terms(request: &On<Settings>, before: &TopicTerms, view: &View<'_>) -> Result<TopicTerms, ApiError> {
+    let mut terms = before.clone();
+    if let Some(display_name) = &request.asked.display_name {
+        terms.display_name = display_name.clone();
+    }
+    if let Some(policy) = request.asked.policy.as_ref().filter(|policy| policy.is_some() || before.policy.is_some()) {
+        also_allowed(view, Action::AddTopicPermission, request)?;
+        terms.policy = policy.as_ref().map(|policy| policy.document(view)).transpose()?;
+    }
+    Ok(terms)
+}
+
+impl Write for CreateTopic {
+    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<NamedTopic>, ApiError> {
+        may_tag(view, Action::TagTopic, &request.tags, &**request)?;
+        let Some(known) = request.subject.find_topic(view) else {
+            let tagged = TopicTerms { tags: request.tags.clone(), ..TopicTerms::default() };
+            let terms = Some(changed_terms(request, &tagged, view)?);
+            let (home, name) = (view.namespace.clone(), request.subject.name.clone());
+            return Ok(Plan::Propose(Command::PutTopic(PutTopic { home, name, decided_on: 0, terms })));
+        };
+        if changed_terms(request, &known.terms, view)? != known.terms {
+            return Err(invalid(
+                "Invalid parameter: Attributes Reason: Topic already exists with different attributes",
+            ));
+        }
+        if !request.tags.iter().all(|tag| known.terms.tags.contains(tag)) {
+            return Err(invalid("Invalid parameter: Tags Reason: Topic already exists with different tags"));
+        }
+        Ok(Plan::Answer(NamedTopic(known.arn())))
+    }
+
+    fn output(applied: Applied, request: &Self::Request, _: &View<'_>) -> Option<NamedTopic> {
+        (applied == Applied::Noted).then(|| NamedTopic(request.subject.arn.clone()))
+    }
+}
+
+impl Read for ListTopics {
+    async fn act(_: Authorized<'_, AllTopics>, view: &View<'_>) -> Result<Topics, ApiError> {
+        Ok(Topics(
+            view.state().monitoring().topics_from(&view.namespace, "").map(|topic| NamedTopic(topic.arn())).collect(),
+        ))
+    }
+}
+
+impl Read for GetTopicAttributes {
+    async fn act(request: Authorized<'_, On<()>>, view: &View<'_>) -> Result<Attributes, ApiError> {
+        let topic = request.subject.existing_topic(view)?;
+        Ok(Attributes::of([
+            ("TopicArn", topic.arn()),
+            ("Owner", topic.home.account.to_string()),
+            (DISPLAY_NAME, topic.terms.display_name.to_string()),
+            (POLICY, policy_text(topic, view)),
+            ("TracingConfig", "PassThrough".to_owned()),
+            ("SubscriptionsConfirmed", topic.terms.subscriptions.len().to_string()),
+            ("SubscriptionsPending", "0".to_owned()),
+            ("SubscriptionsDeleted", "0".to_owned()),
+        ]))
+    }
+}
+
+pub(crate) struct NamedTopic(String);
+
+pub(crate) struct Topics(Vec<NamedTopic>);
+
+pub(crate) struct Attributes(BTreeMap<String, String>);
+
+impl Attributes {
+    pub(super) fn of(pairs: impl IntoIterator<Item = (&'static str, String)>) -> Self {
+        Self(pairs.into_iter().map(|(name, value)| (name.to_owned(), value)).collect())
+    }
+}
+
+answers! {
+    NamedTopic: |topic| {
+        "TopicArn": topic.0,
+    }
+    Topics: |topics| {
+        "Topics": topics.0,
+    }
+    Attributes: |attributes| {
+        "Attributes": attributes.0,
+    }
+}

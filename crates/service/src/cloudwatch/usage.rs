@@ -1,0 +1,123 @@
+//! The report of a month's usage. Callers see their own account, and those of the first account may be allowed to see
+//! all accounts.
+
+use std::sync::OnceLock;
+
+use ::monitoring::{GroupBy, Line, report};
+use api::answers;
+use api::monitoring::GetUsageReportInput;
+use policy::Scope;
+use types::{ApiError, ErrorCode, Month, Namespace, limits};
+
+use super::Monitor;
+use super::validate::refused;
+use crate::pipeline::authorize::{Action, Authorized, Object, Target, also_allowed};
+use crate::pipeline::macros::use_case;
+use crate::pipeline::{Read, View};
+
+use_case! {
+    /// Reports the usage of a month and its cost.
+    GetUsageReport(GetUsageReportInput => UsageQuery) -> UsageReport = parse, action = DescribeUsage;
+}
+
+pub(crate) struct UsageQuery {
+    month: Option<Month>,
+    by: GroupBy,
+    scope: Scope,
+}
+
+impl Target for UsageQuery {
+    fn resource(&self) -> Option<&str> {
+        None
+    }
+
+    fn object<'v>(&'v self, _: &'v View<'_>) -> Object<'v> {
+        Object::Any
+    }
+
+    fn scope(&self) -> Option<Scope> {
+        Some(self.scope)
+    }
+}
+
+fn parse(input: GetUsageReportInput, _: &Namespace) -> Result<UsageQuery, ApiError> {
+    let month = input.month.map(|text| Month::parse(&text).ok_or_else(|| refused("A month is written like 2026-11.")));
+    let by = input.group_by.map_or(Some(GroupBy::Account), |text| GroupBy::parse(&text));
+    let by = by.ok_or_else(|| refused("Usage is grouped by account, region, principal or tag:KEY."))?;
+    Ok(UsageQuery { month: month.transpose()?, by, scope: Scope::OwnAccount })
+}
+
+/// Returns whether the caller may see other accounts, whose lines name their principals and tags.
+fn sees_all_accounts(query: &UsageQuery, view: &View<'_>) -> Result<bool, ApiError> {
+    let of_all = UsageQuery { month: query.month, by: query.by.clone(), scope: Scope::AllAccounts };
+    match also_allowed(view, Action::DescribeUsage, &of_all) {
+        Ok(()) => Ok(view.state().is_first_account(view.namespace.account)),
+        Err(error) if error.code == ErrorCode::AccessDenied => Ok(false),
+        Err(error) => Err(error),
+    }
+}
+
+impl Read for GetUsageReport {
+    async fn act(query: Authorized<'_, UsageQuery>, view: &View<'_>) -> Result<UsageReport, ApiError> {
+        let (state, now, account) = (view.state().clone(), view.now, view.namespace.account);
+        if !state.is_monitored() {
+            let text = "Usage is counted once the upgrade is final: `conclave cluster upgrade finalize`.";
+            return Err(ApiError::new(ErrorCode::InvalidRequest, text));
+        }
+        let kept = Month::of(now).minus(limits::USAGE_MONTHS)..=Month::of(now);
+        let (month, by) = (query.month.unwrap_or(*kept.end()), query.by.clone());
+        if !kept.contains(&month) {
+            return Err(refused(format!("Usage is known for the months from {} to {}.", kept.start(), kept.end())));
+        }
+        let prices =
+            view.extension::<OnceLock<Monitor>>().get().map(|monitor| monitor.prices.clone()).unwrap_or_default();
+        let only = (!sees_all_accounts(&query, view)?).then_some(account);
+        // The report looks at every secret.
+        let made = super::workers::offload(view, move |_| {
+            let report = report(&state, only, month, &by, &prices, now);
+            let lines = report.lines.into_iter().map(Listed).collect();
+            let is_estimated = month == Month::of(now);
+            UsageReport { month, by, is_estimated, currency: prices.currency, lines, total: report.total.to_string() }
+        });
+        made.await
+    }
+}
+
+pub(crate) struct UsageReport {
+    month: Month,
+    by: GroupBy,
+    /// True while the month goes on.
+    is_estimated: bool,
+    currency: String,
+    lines: Vec<Listed>,
+    total: String,
+}
+
+#[cfg(test)]
+impl UsageReport {
+    pub(crate) fn groups(&self) -> impl Iterator<Item = &str> {
+        self.lines.iter().map(|line| &*line.0.group)
+    }
+}
+
+struct Listed(Line);
+
+answers! {
+    UsageReport: |report| {
+        "Month": report.month.to_string(),
+        "GroupBy": report.by.to_string(),
+        "Estimated": report.is_estimated,
+        "Currency": report.currency,
+        "Lines": report.lines,
+        "TotalCost": report.total,
+    }
+    Listed: |line| {
+        "Group": line.0.group,
+        "Region": line.0.region,
+        "SecretMonths": line.0.secret_months.to_string(),
+        "ChargedSecretMonths": line.0.charged_secret_months.to_string(),
+        "SecretsCost": line.0.secrets_cost.to_string(),
+        "Calls": line.0.calls,
+        "CallsCost": line.0.calls_cost.to_string(),
+    }
+}

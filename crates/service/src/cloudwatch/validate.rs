@@ -1,0 +1,153 @@
+//! Members and errors that several operations of monitoring have.
+
+use std::borrow::Cow;
+use std::fmt::Display;
+use std::sync::Arc;
+
+use ::monitoring::{OverBudget, RESERVED_NAMESPACES, Statistic, UNITS};
+use api::monitoring::DimensionInput;
+use api::{Entries, Told, Value, answers};
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use state::{Dimension, Metric};
+use types::{ApiError, ErrorCode, Tag};
+
+use crate::pipeline::validate::{Constraints, tags};
+use crate::secrets::messages::TagInput;
+
+/// Characters of a name: of an alarm, a namespace, a metric or a dimension.
+pub(super) const NAME: std::ops::RangeInclusive<usize> = 1..=255;
+/// Dimensions of a metric.
+pub(super) const DIMENSIONS: usize = 30;
+/// Bytes of names and rules after which a page ends early, since a response is encoded without yielding.
+const PAGE_BYTES: usize = 1 << 20;
+/// Start of the text in a token, by which other texts are told from one.
+const TOKEN_MARK: &str = "from ";
+
+pub(super) fn invalid(message: impl Into<Cow<'static, str>>) -> ApiError {
+    ApiError::new(ErrorCode::InvalidParameter, message)
+}
+
+pub(super) fn refused(message: impl Into<Cow<'static, str>>) -> ApiError {
+    ApiError::new(ErrorCode::Validation, message)
+}
+
+pub(super) fn combination(message: impl Into<Cow<'static, str>>) -> ApiError {
+    ApiError::new(ErrorCode::InvalidParameterCombination, message)
+}
+
+pub(super) fn missing(member: impl Display) -> ApiError {
+    ApiError::new(ErrorCode::MissingParameter, format!("The parameter {member} is required."))
+}
+
+pub(super) fn over_budget(_: OverBudget) -> ApiError {
+    refused("The request exceeds its step budget. Use a simpler pattern, fewer queries or a shorter time range.")
+}
+
+pub(super) fn bad_token() -> ApiError {
+    ApiError::new(ErrorCode::InvalidNextToken, "The next token is not valid for this request.")
+}
+
+/// Takes the name of a metric. `path` is empty, or that of the structure with a dot.
+pub(super) fn metric(
+    constraints: &mut Constraints,
+    path: &str,
+    (namespace, name): (Option<String>, Option<String>),
+    dimensions: Option<Vec<DimensionInput>>,
+) -> Metric {
+    let namespace = constraints.required(&format!("{path}namespace"), namespace, NAME).into();
+    let name = constraints.required(&format!("{path}metricName"), name, NAME).into();
+    constraints.members(&format!("{path}dimensions"), dimensions.as_ref().map(Vec::len), 0..=DIMENSIONS);
+    let dimension = |(place, given): (usize, DimensionInput)| {
+        let path = format!("{path}dimensions.{}.member", place + 1);
+        Dimension {
+            name: constraints.required(&format!("{path}.name"), given.name, NAME).into(),
+            value: constraints.required(&format!("{path}.value"), given.value, 1..=1_024).into(),
+        }
+    };
+    Metric { namespace, name, dimensions: dimensions.into_iter().flatten().enumerate().map(dimension).collect() }
+}
+
+/// Refuses a namespace that only the cluster writes to, so that no caller forges what alarms look at.
+pub(super) fn must_be_own(namespace: &str) -> Result<(), ApiError> {
+    match RESERVED_NAMESPACES.iter().find(|start| namespace.starts_with(**start)) {
+        Some(start) => Err(invalid(format!("The value {start} for parameter Namespace is invalid."))),
+        None => Ok(()),
+    }
+}
+
+pub(super) fn unit(constraints: &mut Constraints, path: &str, given: Option<&str>) -> Option<Arc<str>> {
+    constraints.one_of(path, given, &UNITS.map(|unit| (unit, unit))).map(Into::into)
+}
+
+pub(super) fn percentile(text: &str) -> Result<Statistic, ApiError> {
+    let parsed = Statistic::parse(text).filter(|parsed| matches!(parsed, Statistic::Percentile(_)));
+    parsed.ok_or_else(|| invalid("An extended statistic is a percentile from p0 to p100."))
+}
+
+/// The tags of a request, with the rules of those of secrets.
+pub(super) fn tags(given: Option<Vec<TagInput>>) -> Result<Vec<Tag>, ApiError> {
+    let mut constraints = Constraints::default();
+    let taken = tags::take(&mut constraints, given);
+    constraints.finish()?;
+    tags::check(&taken).map_err(|error| invalid(error.message))?;
+    Ok(taken)
+}
+
+/// The size of a page: `most` unless the request names less.
+pub(super) fn page_size(constraints: &mut Constraints, path: &str, given: Option<i64>, most: u16) -> usize {
+    let given = constraints.number(path, given, 1..=most.into());
+    given.and_then(|given| usize::try_from(given).ok()).unwrap_or(most.into())
+}
+
+/// The first entries of a listing, and the token of the first one that is left.
+pub(super) fn page<T>(
+    entries: impl Iterator<Item = T>,
+    size: usize,
+    token: impl Fn(&T) -> String,
+) -> (Vec<T>, Option<String>) {
+    let mut entries: Vec<T> = entries.take(size + 1).collect();
+    let next = entries.split_off(size.min(entries.len())).first().map(token);
+    (entries, next)
+}
+
+/// Returns the length of a page of at most `size` entries with the given sizes in bytes. It is at least 1.
+pub(super) fn page_length(entry_bytes: impl Iterator<Item = usize>, size: usize) -> usize {
+    let mut total = 0;
+    let fitting = entry_bytes.take(size).take_while(|bytes| {
+        total += bytes;
+        total <= PAGE_BYTES
+    });
+    fitting.count().max(1)
+}
+
+/// Returns the bytes of a metric's names and dimensions.
+pub(super) fn metric_bytes(metric: &Metric) -> usize {
+    let dimensions: usize = metric.dimensions.iter().map(|one| one.name.len() + one.value.len()).sum();
+    metric.namespace.len() + metric.name.len() + dimensions
+}
+
+/// The token of a page that begins at a name. It needs no seal: the caller may list all names.
+pub(super) fn token(name: &str) -> String {
+    URL_SAFE_NO_PAD.encode(format!("{TOKEN_MARK}{name}"))
+}
+
+/// The name in a token.
+pub(super) fn opened(token: &str) -> Result<String, ApiError> {
+    let text = URL_SAFE_NO_PAD.decode(token).ok().and_then(|bytes| String::from_utf8(bytes).ok());
+    text.and_then(|text| text.strip_prefix(TOKEN_MARK).map(str::to_owned)).ok_or_else(bad_token)
+}
+
+/// The dimensions of a metric in an answer.
+pub(super) fn told_dimensions(metric: &Metric) -> impl Told {
+    Entries(&metric.dimensions, |dimension, to| to(Value::Object(&ToldDimension(dimension))))
+}
+
+struct ToldDimension<'a>(&'a Dimension);
+
+answers! {
+    ToldDimension<'_>: |dimension| {
+        "Name": dimension.0.name,
+        "Value": dimension.0.value,
+    }
+}

@@ -1,0 +1,117 @@
+//! The load of this node over the last day, for charts. It is in memory alone, so it begins anew with the node.
+
+use std::collections::VecDeque;
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use api::answers;
+use api::console::DescribeNodeLoadInput;
+use types::{ApiError, Namespace, NodeId, Principal, Timestamp};
+
+use crate::admin::use_case::Administration;
+use crate::pipeline::authorize::Authorized;
+use crate::pipeline::macros::{no_resource, use_case};
+use crate::pipeline::validate::Constraints;
+use crate::service::Service;
+
+/// Samples of a day, and those of an answer.
+const KEPT: usize = 24 * 60 * 6;
+const SHOWN: usize = 120;
+
+/// The load of a node in ten seconds.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct LoadSample {
+    /// End of that time.
+    pub time: Timestamp,
+    /// Requests a second.
+    pub requests: f64,
+    /// Requests a second that were denied or failed.
+    pub refusals: f64,
+    /// Mean time of a request.
+    pub request_ms: f64,
+    /// Entries of the log a second.
+    pub log_entries: f64,
+    /// Mean time of a sync of the disk.
+    pub sync_ms: f64,
+    /// The part of the file system that is used.
+    pub disk_percent: f64,
+}
+
+#[derive(Default)]
+pub(crate) struct Load(Mutex<VecDeque<LoadSample>>);
+
+impl Service {
+    /// Notes the load of the last ten seconds.
+    pub fn note_load(&self, sample: LoadSample) {
+        let mut samples = self.door.extension::<Load>().0.lock().unwrap_or_else(PoisonError::into_inner);
+        if samples.len() == KEPT {
+            samples.pop_front();
+        }
+        samples.push_back(sample);
+    }
+}
+
+use_case! {
+    /// Tells the load of this node. Like the status, it is answered without a quorum.
+    DescribeNodeLoad(DescribeNodeLoadInput => Span) -> NodeLoad = parse, action = DescribeCluster;
+}
+
+pub(crate) struct Span(Duration);
+
+no_resource!(Span);
+
+fn parse(input: DescribeNodeLoadInput, _: &Namespace) -> Result<Span, ApiError> {
+    let mut constraints = Constraints::default();
+    let hours = constraints.number("hours", input.hours, 1..=24).unwrap_or(1);
+    constraints.finish().map(|()| Span(Duration::from_hours(hours.unsigned_abs())))
+}
+
+impl Administration for DescribeNodeLoad {
+    const WITHOUT_QUORUM: bool = true;
+
+    async fn perform(span: Authorized<'_, Span>, service: &Service, _: &Principal) -> Result<NodeLoad, ApiError> {
+        let (samples, now) = (
+            service.door.extension::<Load>().0.lock().unwrap_or_else(PoisonError::into_inner),
+            service.door.clock.now(),
+        );
+        let recent: Vec<&LoadSample> = samples.iter().filter(|sample| now.since(sample.time) <= span.0).collect();
+        let samples = recent.chunks(recent.len().div_ceil(SHOWN).max(1)).map(mean).collect();
+        Ok(NodeLoad { node: service.replica().id(), samples })
+    }
+}
+
+fn mean(samples: &[&LoadSample]) -> LoadSample {
+    let of = |figure: fn(&LoadSample) -> f64| {
+        samples.iter().map(|sample| figure(sample)).sum::<f64>() / samples.len() as f64
+    };
+    LoadSample {
+        time: samples.last().map(|last| last.time).unwrap_or_default(),
+        requests: of(|sample| sample.requests),
+        refusals: of(|sample| sample.refusals),
+        request_ms: of(|sample| sample.request_ms),
+        log_entries: of(|sample| sample.log_entries),
+        sync_ms: of(|sample| sample.sync_ms),
+        disk_percent: of(|sample| sample.disk_percent),
+    }
+}
+
+pub(crate) struct NodeLoad {
+    node: NodeId,
+    samples: Vec<LoadSample>,
+}
+
+answers! {
+    NodeLoad: |load| {
+        "Node": load.node,
+        "Samples": load.samples,
+    }
+    LoadSample: |sample| {
+        "Time": sample.time,
+        "Requests": sample.requests,
+        "Refusals": sample.refusals,
+        "RequestMs": sample.request_ms,
+        "LogEntries": sample.log_entries,
+        "SyncMs": sample.sync_ms,
+        "DiskPercent": sample.disk_percent,
+    }
+}

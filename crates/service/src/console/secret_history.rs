@@ -1,0 +1,113 @@
+//! The past of a secret, and the future of a schedule.
+
+use std::sync::Arc;
+
+use api::answers;
+use api::console::{DescribeSecretHistoryInput, PreviewScheduleInput};
+use rotation::{Schedule, Window};
+use types::{ApiError, ErrorCode, Namespace, StagingLabel, Timestamp, VersionId, limits};
+
+use super::ForEverybody;
+use crate::pipeline::authorize::{Action, Authorized, also_allowed};
+use crate::pipeline::macros::use_case;
+use crate::pipeline::resource_id::{SecretTarget, secret_target};
+use crate::pipeline::validate::Constraints;
+use crate::pipeline::{Read, View};
+use crate::rotation::messages::RotationProgress;
+use crate::rotation::progress::progress;
+use crate::secrets::targets::on_their_secret;
+
+const WINDOWS: usize = 5;
+
+use_case! {
+    /// Lists the versions of a secret with their authors, and its last rotations.
+    DescribeSecretHistory(DescribeSecretHistoryInput => OfSecret) -> History
+        = |input, home| Ok(OfSecret { secret: secret_target(input.secret_id, home)? }), action = ListSecretVersionIds;
+    /// Lists the next windows of a schedule.
+    PreviewSchedule(PreviewScheduleInput => ForEverybody<Schedule>) -> Windows = schedule;
+}
+
+pub(crate) struct OfSecret {
+    pub(super) secret: SecretTarget,
+}
+
+on_their_secret! {
+    OfSecret;
+}
+
+impl Read for DescribeSecretHistory {
+    async fn act(request: Authorized<'_, OfSecret>, view: &View<'_>) -> Result<History, ApiError> {
+        let (state, secret) = (view.state(), view.secret(&request.secret)?);
+        let versions =
+            secret.versions.iter().rev().filter(|entry| entry.version.value.is_some()).map(|entry| Numbered {
+                number: entry.version.part + 1,
+                id: entry.version.id.clone(),
+                stages: secret.stages_of(&entry.version.id),
+                created: entry.version.created,
+                last_accessed: entry.last_accessed,
+                author: entry.version.author.clone(),
+            });
+        let jobs = state.past_rotations(secret.uid).iter().chain(state.rotation_job(secret.uid).map(Arc::as_ref));
+        let may_see = also_allowed(view, Action::DescribeSecret, &*request).is_ok();
+        Ok(History { versions: versions.collect(), rotations: jobs.rev().filter(|_| may_see).map(progress).collect() })
+    }
+}
+
+fn schedule(input: PreviewScheduleInput, _: &Namespace) -> Result<ForEverybody<Schedule>, ApiError> {
+    let mut constraints = Constraints::default();
+    let expression =
+        constraints.required("scheduleExpression", input.schedule_expression, 1..=limits::SCHEDULE_EXPRESSION_CHARS);
+    let duration = constraints.text("duration", input.duration, limits::ROTATION_DURATION_CHARS);
+    constraints.finish()?;
+    let schedule = Schedule::parse(&expression, duration.as_deref());
+    schedule.map(ForEverybody).map_err(|invalid| ApiError::new(ErrorCode::InvalidParameter, invalid.to_string()))
+}
+
+impl Read for PreviewSchedule {
+    async fn act(request: Authorized<'_, ForEverybody<Schedule>>, view: &View<'_>) -> Result<Windows, ApiError> {
+        let ForEverybody(schedule) = &*request;
+        let windows =
+            std::iter::successors(schedule.next_window(view.now), |window| schedule.next_window(window.start));
+        Ok(Windows(windows.take(WINDOWS).map(Listed).collect()))
+    }
+}
+
+pub(crate) struct History {
+    pub(crate) versions: Vec<Numbered>,
+    pub(crate) rotations: Vec<RotationProgress>,
+}
+
+pub(crate) struct Numbered {
+    pub(crate) number: u64,
+    id: VersionId,
+    stages: Vec<StagingLabel>,
+    created: Timestamp,
+    last_accessed: Option<Timestamp>,
+    pub(crate) author: Option<Arc<str>>,
+}
+
+pub(crate) struct Windows(Vec<Listed>);
+
+struct Listed(Window);
+
+answers! {
+    History: |history| {
+        "Versions": history.versions,
+        "Rotations": history.rotations,
+    }
+    Numbered: |version| {
+        "Number": version.number,
+        "VersionId": version.id,
+        "VersionStages": version.stages,
+        "CreatedDate": version.created,
+        "LastAccessedDate": version.last_accessed,
+        "CreatedBy": version.author,
+    }
+    Windows: |windows| {
+        "Windows": windows.0,
+    }
+    Listed: |window| {
+        "Start": window.0.start,
+        "End": window.0.end,
+    }
+}

@@ -1,0 +1,127 @@
+//! Access keys. Their secrets are drawn and sealed by the node that makes them, and shown once.
+
+use state::{AccessKey, Applied, IdentityChange, IdentityRefusal, Owner};
+use std::sync::Arc;
+use types::{AccessKeyId, ApiError, Plaintext, UserName};
+
+use super::errors::refusal;
+use super::messages::{
+    AccessKeyMetadata, CreateAccessKeyInput, CreateAccessKeyOutput, DeleteAccessKeyInput, GetAccessKeyLastUsedInput,
+    GetAccessKeyLastUsedOutput, LastUsed, ListAccessKeysInput, ListAccessKeysOutput, UpdateAccessKeyInput,
+};
+use super::pagination::{Listing, page};
+use super::validate::{
+    AccessKeyAsked, Entity, IdentityRequest, NewAccessKey, Page, create_access_key, delete_access_key,
+    get_access_key_last_used, list_access_keys, no_such_key, update_access_key,
+};
+use super::{applied, change, describe, note, owner};
+use crate::pipeline::authorize::{Action, Authorized};
+use crate::pipeline::macros::{changes, use_case};
+use crate::pipeline::{Plan, Read, UseCase, View, Write};
+
+use_case! {
+    /// Makes an access key: of the caller, if the request names no user.
+    CreateAccessKey(CreateAccessKeyInput => IdentityRequest<NewAccessKey>) -> CreateAccessKeyOutput = create_access_key;
+    /// Lists the access keys of a user, or of the caller.
+    ListAccessKeys(ListAccessKeysInput => IdentityRequest<Page>) -> ListAccessKeysOutput = list_access_keys;
+    /// Shows when an access key was last used, and whose it is.
+    GetAccessKeyLastUsed(GetAccessKeyLastUsedInput => IdentityRequest<AccessKeyId>) -> GetAccessKeyLastUsedOutput
+        = get_access_key_last_used;
+}
+
+changes! {
+    type Change = IdentityChange;
+
+    /// Switches an access key on or off.
+    UpdateAccessKey(UpdateAccessKeyInput => IdentityRequest<AccessKeyAsked>) -> () = update_access_key,
+        change = |request, view| {
+            let id = key_of(&request.entity, &request.id, view)?.id.clone();
+            Ok(IdentityChange::UpdateAccessKey { id, active: request.active })
+        };
+    /// Deletes an access key.
+    DeleteAccessKey(DeleteAccessKeyInput => IdentityRequest<AccessKeyAsked>) -> () = delete_access_key,
+        change = |request, view| {
+            let id = key_of(&request.entity, &request.id, view)?.id.clone();
+            Ok(IdentityChange::DeleteAccessKey(id))
+        };
+}
+
+impl Write for CreateAccessKey {
+    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        let owner = owner(&request.entity, view)?;
+        let secret = request.seal(view.barrier);
+        Ok(change(view, IdentityChange::CreateAccessKey { owner, id: request.id.clone(), secret }))
+    }
+
+    fn output(done: Applied, request: &Self::Request, view: &View<'_>) -> Option<Self::Output> {
+        if let Ok(owner) = owner(&request.entity, view) {
+            let (id, secret) = (request.id.clone(), [].into());
+            note(Self::ACTION, &IdentityChange::CreateAccessKey { owner, id, secret }, view);
+        }
+        let access_key = AccessKeyMetadata {
+            user_name: owner(&request.entity, view).ok().and_then(|owner| name_of(owner, view)),
+            access_key_id: request.id.clone(),
+            status: "Active",
+            create_date: applied(&done)?.at,
+        };
+        Some(CreateAccessKeyOutput {
+            access_key,
+            secret_access_key: Plaintext::copy_from(request.secret.expose_secret()),
+        })
+    }
+
+    fn refused_by_identity(why: IdentityRefusal, request: &Self::Request, _: &View<'_>) -> ApiError {
+        refusal(why, &request.entity)
+    }
+}
+
+impl Read for ListAccessKeys {
+    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+        let owner = owner(&request.entity, view)?;
+        let name = name_of(owner, view);
+        let of = match owner {
+            Owner::Root(_) => "root",
+            Owner::User(ref id) => id.as_str(),
+        };
+        let listing = Listing { action: Action::ListAccessKeys, of: &[of] };
+        let keys = view.state().access_keys_of(&owner).map(|key| (key.id.as_str().to_owned(), key));
+        let (keys, marker) = page(view, &listing, &request, keys)?;
+        let access_key_metadata = keys.into_iter().map(|key| describe::access_key(key, name.as_ref())).collect();
+        Ok(ListAccessKeysOutput { access_key_metadata, marker })
+    }
+}
+
+impl Read for GetAccessKeyLastUsed {
+    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+        let id: &AccessKeyId = &request;
+        let key = view.state().access_key(id).filter(|key| is_of_account(key, view));
+        let key = key.ok_or_else(|| no_such_key(id.as_str()))?;
+        let last_used = view.state().last_use(id).map(|used| LastUsed {
+            date: used.at,
+            service_name: used.service.as_ref().to_owned(),
+            region: used.region.as_str().to_owned(),
+        });
+        Ok(GetAccessKeyLastUsedOutput { user_name: name_of(key.owner, view), last_used })
+    }
+}
+
+/// The key of that id, if it is of the one that the request names.
+fn key_of<'v>(entity: &Entity, id: &str, view: &'v View<'_>) -> Result<&'v Arc<AccessKey>, ApiError> {
+    let owner = owner(entity, view)?;
+    let key = AccessKeyId::parse(id).and_then(|id| view.state().access_key(&id)).filter(|key| key.owner == owner);
+    key.ok_or_else(|| no_such_key(id))
+}
+
+fn is_of_account(key: &AccessKey, view: &View<'_>) -> bool {
+    match key.owner {
+        Owner::Root(account) => account == view.namespace.account,
+        Owner::User(id) => view.state().user(&id).is_some_and(|user| user.account == view.namespace.account),
+    }
+}
+
+fn name_of(owner: Owner, view: &View<'_>) -> Option<UserName> {
+    match owner {
+        Owner::Root(_) => None,
+        Owner::User(id) => view.state().user(&id).map(|user| user.name.clone()),
+    }
+}

@@ -1,0 +1,225 @@
+//! Changes of root and of administrators, which the log reports.
+//!
+//! An administrator is a principal that a policy allows to change the cluster, or to give rights. Conditions and
+//! resources of the policy do not count, nor does a boundary: a line too many is better than one too few.
+
+use policy::{ActionPattern, Actions, Effect, Kind, Policy};
+use state::{CertificateName, Holder, IdentityChange, Owner, State};
+use types::{IdentityKind, Principal, UniqueId};
+
+use crate::pipeline::authorize::Action;
+
+/// Actions that change the cluster, and those by which a caller can give rights to itself.
+const POWERS: [Action; 36] = [
+    Action::AddNode,
+    Action::RemoveNode,
+    Action::HoldUpgrade,
+    Action::FinalizeUpgrade,
+    Action::RevertUpgrade,
+    Action::SetAuthority,
+    Action::DropAuthority,
+    Action::SetClientAuthority,
+    Action::CreateBackup,
+    Action::SetBackupSchedule,
+    Action::RemoveBackupSchedule,
+    Action::SetQuota,
+    Action::CreateAccount,
+    Action::CloseAccount,
+    Action::ReopenAccount,
+    Action::CreateRotator,
+    Action::DeleteRotator,
+    Action::SealCluster,
+    Action::ChangeKeyring,
+    Action::AttachUserPolicy,
+    Action::AttachGroupPolicy,
+    Action::AttachRolePolicy,
+    Action::PutUserPolicy,
+    Action::PutGroupPolicy,
+    Action::PutRolePolicy,
+    Action::AddUserToGroup,
+    Action::CreatePolicyVersion,
+    Action::SetDefaultPolicyVersion,
+    Action::UpdateAssumeRolePolicy,
+    Action::DeleteUserPermissionsBoundary,
+    Action::DeleteRolePermissionsBoundary,
+    Action::PutUserPermissionsBoundary,
+    Action::PutRolePermissionsBoundary,
+    Action::BindCertificate,
+    Action::CreateOpenIDConnectProvider,
+    Action::UpdateOpenIDConnectProviderKeys,
+];
+
+/// The subject of a change of root or of administrators, on the state before the change; `None` for other changes.
+pub(crate) fn concerned(change: &IdentityChange, state: &State) -> Option<String> {
+    let of = |id: &UniqueId| arn(id, state);
+    let with = |id: &UniqueId, policy| Some(format!("{}, {}", of(id)?, state.policy_arn(policy)?));
+    match change {
+        IdentityChange::AttachPolicy { to: id, policy } | IdentityChange::DetachPolicy { from: id, policy } => {
+            with(id, *policy).filter(|_| state.managed_named(*policy).is_some_and(|named| gives_power(&named.policy)))
+        }
+        IdentityChange::PutInlinePolicy { of: id, name, document } => {
+            of(id).filter(|_| text_gives_power(document) || inline_gives_power(id, name, state))
+        }
+        IdentityChange::DeleteInlinePolicy { of: id, name } => of(id).filter(|_| inline_gives_power(id, name, state)),
+        IdentityChange::AddUserToGroup { user, group } | IdentityChange::RemoveUserFromGroup { user, group } => {
+            let both = format!("{}, {}", of(user)?, of(group)?);
+            Some(both).filter(|_| administers(group, state))
+        }
+        IdentityChange::CreatePolicyVersion { policy, document, set_default: true } => {
+            of(policy).filter(|_| text_gives_power(document) || administers(policy, state))
+        }
+        IdentityChange::SetDefaultPolicyVersion { policy, version } => {
+            let next = state.managed_policy(policy)?.version(*version)?;
+            of(policy).filter(|_| gives_power(&next.document.parsed()) || administers(policy, state))
+        }
+        IdentityChange::UpdateTrustPolicy { role: id, .. }
+        | IdentityChange::SetBoundary { of: id, .. }
+        | IdentityChange::DeleteBoundary(id) => of(id).filter(|_| administers(id, state)),
+        IdentityChange::CreateAccessKey { owner, id, .. } => of_owner(owner, id.as_str(), state),
+        IdentityChange::UpdateAccessKey { id, .. } | IdentityChange::DeleteAccessKey(id) => {
+            of_owner(&state.access_key(id)?.owner, id.as_str(), state)
+        }
+        IdentityChange::BindCertificate(new) => of_certificate(&new.name, &new.holder, state),
+        IdentityChange::UnbindCertificate(name) => of_certificate(name, &state.binding(name)?.holder, state),
+        IdentityChange::CreateOidcProvider(facts) | IdentityChange::ChangeOidcProvider(facts) => {
+            Some(facts.arn.as_ref().to_owned())
+        }
+        IdentityChange::DeleteOidcProvider(arn) | IdentityChange::ReviewTokens { provider: arn, .. } => {
+            Some(arn.as_ref().to_owned())
+        }
+        IdentityChange::CreateUser(_)
+        | IdentityChange::UpdateUser { .. }
+        | IdentityChange::DeleteUser(_)
+        | IdentityChange::CreateGroup(_)
+        | IdentityChange::UpdateGroup { .. }
+        | IdentityChange::DeleteGroup(_)
+        | IdentityChange::CreateRole(_)
+        | IdentityChange::UpdateRole { .. }
+        | IdentityChange::DeleteRole(_)
+        | IdentityChange::CreatePolicy(_)
+        | IdentityChange::DeletePolicy(_)
+        | IdentityChange::CreatePolicyVersion { set_default: false, .. }
+        | IdentityChange::DeletePolicyVersion { .. }
+        | IdentityChange::Tag { .. }
+        | IdentityChange::Untag { .. }
+        | IdentityChange::RevokeSessions(_)
+        | IdentityChange::CreateMfaDevice(_)
+        | IdentityChange::DeleteMfaDevice(_)
+        | IdentityChange::ChangeMfaDevice { .. }
+        | IdentityChange::TagMfaDevice { .. } => None,
+    }
+}
+
+fn arn(id: &UniqueId, state: &State) -> Option<String> {
+    match id.kind() {
+        IdentityKind::User => state.user(id).map(|user| user.arn()),
+        IdentityKind::Group => state.group(id).map(|group| group.arn()),
+        IdentityKind::Role => state.role(id).map(|role| role.arn()),
+        IdentityKind::Policy => state.managed_policy(id).map(|policy| policy.arn().to_owned()),
+    }
+}
+
+fn of_owner(owner: &Owner, key: &str, state: &State) -> Option<String> {
+    let owner = match owner {
+        Owner::Root(account) => Principal::Root(*account).arn(),
+        Owner::User(id) => arn(id, state).filter(|_| administers(id, state))?,
+    };
+    Some(format!("{owner}, {key}"))
+}
+
+/// All certificates count: they are few, and a URI says little of what its holder may do.
+fn of_certificate(name: &CertificateName, holder: &Holder, state: &State) -> Option<String> {
+    let holder = match holder {
+        Holder::Root(account) => Principal::Root(*account).arn(),
+        Holder::User(id) | Holder::Role { role: id, .. } => arn(id, state)?,
+    };
+    Some(format!("{holder}, {}", name.text()))
+}
+
+/// Returns whether an identity administers by its own policies or those of its groups. For a managed policy: whether it
+/// makes administrators.
+fn administers(id: &UniqueId, state: &State) -> bool {
+    if id.kind() == IdentityKind::Policy {
+        let in_force = state.managed_policy(id).and_then(|policy| policy.default_version());
+        return in_force.is_some_and(|version| gives_power(&version.document.parsed()));
+    }
+    let by_own = state.permissions(id).is_some_and(|permissions| {
+        permissions.inline.iter().any(|inline| gives_power(&inline.document.parsed()))
+            || permissions
+                .attached
+                .iter()
+                .filter_map(|attached| state.managed_named(*attached))
+                .any(|named| gives_power(&named.policy))
+    });
+    by_own || state.user(id).is_some_and(|user| user.groups.iter().any(|group| administers(group, state)))
+}
+
+fn inline_gives_power(of: &UniqueId, name: &types::PolicyName, state: &State) -> bool {
+    let inline = state.permissions(of).and_then(|permissions| permissions.inline_named(name));
+    inline.is_some_and(|inline| gives_power(&inline.document.parsed()))
+}
+
+fn text_gives_power(document: &str) -> bool {
+    Policy::parse(document, Kind::Identity).is_ok_and(|policy| gives_power(&policy))
+}
+
+fn gives_power(policy: &Policy) -> bool {
+    let allows = |actions: &Actions, power: &Action| match actions {
+        Actions::Are(patterns) => patterns.iter().any(|pattern| may_match(pattern, power.name())),
+        Actions::AreNot(patterns) => !patterns.iter().any(|pattern| surely_matches(pattern, power.name())),
+    };
+    let mut allowing = policy.statements().iter().filter(|statement| statement.effect == Effect::Allow);
+    allowing.any(|statement| POWERS.iter().any(|power| allows(&statement.actions, power)))
+}
+
+/// Returns whether a pattern matches an action as far as its first wildcard.
+fn may_match(pattern: &ActionPattern, action: &str) -> bool {
+    let Some(name) = name_in(pattern, action) else { return false };
+    match pattern.name.find(['*', '?']) {
+        Some(at) => name.get(..at).is_some_and(|start| start.eq_ignore_ascii_case(&pattern.name[..at])),
+        None => name.eq_ignore_ascii_case(&pattern.name),
+    }
+}
+
+/// Returns whether the pattern certainly matches the action. Only patterns without a wildcard, or with one at the end,
+/// are decided; every other pattern counts as no match.
+fn surely_matches(pattern: &ActionPattern, action: &str) -> bool {
+    let wildcard = pattern.name.find(['*', '?']);
+    wildcard.is_none_or(|at| &pattern.name[at..] == "*") && may_match(pattern, action)
+}
+
+/// The name of an action, if it is of the pattern's service.
+fn name_in<'a>(pattern: &ActionPattern, action: &'a str) -> Option<&'a str> {
+    let (service, name) = action.split_once(':')?;
+    pattern.service.as_ref().is_none_or(|of| of == service).then_some(name)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_policy_gives_power_whatever_way_it_is_written() {
+        for (statement, expected) in [
+            (r#""Effect":"Allow","Action":"*""#, true),
+            (r#""Effect":"Allow","Action":"conclave:*""#, true),
+            (r#""Effect":"Allow","Action":["secretsmanager:*","Conclave:addnode"]"#, true),
+            (r#""Effect":"Allow","Action":"iam:Attach*""#, true),
+            (r#""Effect":"Allow","Action":"iam:*Policy""#, true),
+            (r#""Effect":"Allow","NotAction":"secretsmanager:*""#, true),
+            (r#""Effect":"Allow","NotAction":["iam:*","conclave:*"]"#, false),
+            (r#""Effect":"Allow","NotAction":["iam:*","conclave:*x"]"#, true),
+            (r#""Effect":"Allow","Action":"*","Condition":{"Bool":{"aws:MultiFactorAuthPresent":"true"}}"#, true),
+            (
+                r#""Effect":"Allow","Action":["secretsmanager:*","kms:*","iam:Get*","iam:List*","conclave:Describe*"]"#,
+                false,
+            ),
+            (r#""Effect":"Allow","Action":["iam:CreateAccessKey","conclave:ListRotators"]"#, false),
+            (r#""Effect":"Deny","Action":"*""#, false),
+        ] {
+            let document = format!(r#"{{"Version":"2012-10-17","Statement":{{{statement},"Resource":"*"}}}}"#);
+            assert!(Policy::parse(&document, Kind::Identity).is_ok(), "{document}");
+            assert_eq!(text_gives_power(&document), expected, "{document}");
+        }
+    }
+}

@@ -1,0 +1,151 @@
+//! Client certificates: a URI in a certificate authenticates a user, a role, or root.
+//!
+//! Only root changes the certificates of root, and never removes the last one: without it nobody could administer the
+//! cluster. The state also knows bindings of other kinds of names, and bindings to one certificate authority. No front
+//! reports those names yet, so such a binding authenticates nobody.
+
+use std::sync::Arc;
+
+use state::{Applied, Binding, CertificateName, Holder, IdentityChange, IdentityRefusal, NewBinding, Owner};
+use types::{AccountId, ApiError, ErrorCode, Principal};
+
+use super::errors::refusal;
+use super::messages::{
+    BindCertificateInput, BindCertificateOutput, CertificateBinding, ListCertificateBindingsInput,
+    ListCertificateBindingsOutput, UnbindCertificateInput,
+};
+use super::pagination::{Listing, page_from};
+use super::validate::{
+    BoundCertificate, Entity, IdentityRequest, Page, bind_certificate, list_certificate_bindings, no_such_certificate,
+    unbind_certificate,
+};
+use super::{applied, change, note, owner, role};
+use crate::pipeline::authorize::{Action, Authorized};
+use crate::pipeline::macros::{changes, use_case};
+use crate::pipeline::{Plan, Read, UseCase, View, Write};
+
+const OF_ROOT: &str = "Only the root of the account changes what authenticates it.";
+const LAST_OF_ROOT: &str = "The certificate is the last one of the account's root, without which nobody administers the cluster: bind another \
+     one first.";
+
+const OF_THE_ACCOUNT: &str = "The URI must have the id of the account between its slashes:";
+
+use_case! {
+    /// Lets a client certificate authenticate a user or a role; the caller, if the request names neither.
+    BindCertificate(BindCertificateInput => IdentityRequest<BoundCertificate>) -> BindCertificateOutput
+        = bind_certificate;
+    /// Lists client certificates and the principals that they authenticate.
+    ListCertificateBindings(ListCertificateBindingsInput => IdentityRequest<Page>) -> ListCertificateBindingsOutput
+        = list_certificate_bindings;
+}
+
+changes! {
+    type Change = IdentityChange;
+
+    /// Takes the binding of a client certificate away.
+    UnbindCertificate(UnbindCertificateInput => IdentityRequest<()>) -> () = unbind_certificate,
+        change = |request, view| {
+            let Entity::BoundTo(uri) = &request.entity else { return Err(ErrorCode::InternalService.into()) };
+            let name = CertificateName::Uri(uri.clone());
+            let binding = view.state().binding(&name).filter(|binding| account(binding, view).is_some());
+            if let Holder::Root(of) = binding.ok_or_else(|| no_such_certificate(uri))?.holder {
+                if view.principal != Principal::Root(of) {
+                    return Err(ApiError::new(ErrorCode::AccessDenied, OF_ROOT));
+                }
+                if view.state().root_bindings(of).nth(1).is_none() {
+                    return Err(ApiError::new(ErrorCode::DeleteConflict, LAST_OF_ROOT));
+                }
+            }
+            Ok(IdentityChange::UnbindCertificate(name))
+        };
+}
+
+impl Write for BindCertificate {
+    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        if !may_name(&request.uri, view) {
+            let account = view.namespace.account;
+            return Err(ApiError::new(ErrorCode::InvalidInput, format!("{OF_THE_ACCOUNT} {account}.")));
+        }
+        Ok(change(view, binding(request, holder(&request.entity, request, view)?)))
+    }
+
+    fn output(done: Applied, request: &Self::Request, view: &View<'_>) -> Option<Self::Output> {
+        let holder = holder(&request.entity, request, view).ok()?;
+        note(Self::ACTION, &binding(request, holder.clone()), view);
+        let (certificate_uri, create_date) = (request.uri.clone(), applied(&done)?.at);
+        let binding = CertificateBinding { certificate_uri, principal_arn: arn(&holder, view)?, create_date };
+        Some(BindCertificateOutput { binding })
+    }
+
+    fn refused_by_identity(why: IdentityRefusal, request: &Self::Request, _: &View<'_>) -> ApiError {
+        match why {
+            IdentityRefusal::EntityAlreadyExists => {
+                let text = format!("The client certificate {} is bound already.", request.uri);
+                ApiError::new(ErrorCode::EntityAlreadyExists, text)
+            }
+            other => refusal(other, &request.entity),
+        }
+    }
+}
+
+impl Read for ListCertificateBindings {
+    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+        let listing = Listing { action: Action::ListCertificateBindings, of: &[] };
+        let (bindings, marker) = page_from(view, &listing, &request, |after| {
+            let after = after.map(|uri| CertificateName::Uri(uri.into()));
+            let bindings = view.state().bindings_in(view.namespace.account, after);
+            let described = bindings.filter_map(|binding| described(binding, view));
+            described.map(|binding| (binding.certificate_uri.as_ref().to_owned(), binding))
+        })?;
+        Ok(ListCertificateBindingsOutput { bindings, marker })
+    }
+}
+
+fn binding(request: &BoundCertificate, holder: Holder) -> IdentityChange {
+    let name = CertificateName::Uri(request.uri.clone());
+    IdentityChange::BindCertificate(NewBinding { name, holder, pinned_ca: None, spares_roots: true })
+}
+
+fn holder(entity: &Entity, asked: &BoundCertificate, view: &View<'_>) -> Result<Holder, ApiError> {
+    if let Entity::Role(name) = entity {
+        let session = asked.session.clone().ok_or(ErrorCode::InternalService)?;
+        return Ok(Holder::Role { role: role(view, name)?.id, session });
+    }
+    Ok(match owner(entity, view)? {
+        Owner::Root(account) => Holder::Root(account),
+        Owner::User(id) => Holder::User(id),
+    })
+}
+
+/// Returns whether the account may bind certificates with that URI. All accounts trust the same authorities, so the
+/// first one to ask could otherwise take the name of another account's workload.
+fn may_name(uri: &str, view: &View<'_>) -> bool {
+    let account = view.namespace.account;
+    view.state().is_first_account(account) || uri.split('/').any(|part| part == account.to_string())
+}
+
+/// A binding of the caller's account; those of others are not shown.
+fn described(binding: &Arc<Binding>, view: &View<'_>) -> Option<CertificateBinding> {
+    let CertificateName::Uri(uri) = &binding.name else { return None };
+    account(binding, view)?;
+    Some(CertificateBinding {
+        certificate_uri: uri.clone(),
+        principal_arn: arn(&binding.holder, view)?,
+        create_date: binding.created,
+    })
+}
+
+/// The caller's account, if the bound principal belongs to it.
+fn account(binding: &Binding, view: &View<'_>) -> Option<AccountId> {
+    let of = view.state().principal_of_binding(binding)?.account();
+    of.filter(|account| *account == view.namespace.account)
+}
+
+fn arn(holder: &Holder, view: &View<'_>) -> Option<String> {
+    let state = view.state();
+    Some(match holder {
+        Holder::Root(account) => Principal::Root(*account).arn(),
+        Holder::User(id) => state.user(id)?.arn(),
+        Holder::Role { role, session } => state.role(role)?.session(session.clone()).arn(),
+    })
+}

@@ -1,0 +1,164 @@
+//! Descriptions of identities in answers.
+
+use std::sync::Arc;
+
+use state::{AccessKey, BuiltInPolicy, Group, ManagedPolicy, PolicyRef, PolicyVersion, Role, User};
+use types::{Timestamp, UserName};
+
+use super::messages::{
+    AccessKeyMetadata, GroupDescription, PolicyDescription, PolicyVersionDescription, RoleDescription, UserDescription,
+};
+use crate::pipeline::View;
+
+/// The number of the only version of a policy that is built in.
+const BUILT_IN_VERSION: u32 = 1;
+
+/// A user, as listings show it.
+pub(super) fn listed_user(user: &User) -> UserDescription {
+    UserDescription {
+        path: user.path.as_str().to_owned(),
+        user_name: user.name.clone(),
+        user_id: user.id,
+        arn: user.arn(),
+        create_date: user.created,
+        permissions_boundary: None,
+        tags: Vec::new(),
+    }
+}
+
+/// A user, with all that is known.
+pub(super) fn user(user: &User, view: &View<'_>) -> UserDescription {
+    UserDescription {
+        permissions_boundary: boundary(user.boundary, view),
+        tags: user.tags.clone(),
+        ..listed_user(user)
+    }
+}
+
+/// A group.
+pub(super) fn group(group: &Group) -> GroupDescription {
+    GroupDescription {
+        path: group.path.as_str().to_owned(),
+        group_name: group.name.clone(),
+        group_id: group.id,
+        arn: group.arn(),
+        create_date: group.created,
+    }
+}
+
+/// A role, as listings show it.
+pub(super) fn listed_role(role: &Role, view: &View<'_>) -> RoleDescription {
+    RoleDescription {
+        path: role.path.as_str().to_owned(),
+        role_name: role.name.clone(),
+        role_id: role.id,
+        arn: role.arn(),
+        create_date: role.created,
+        assume_role_policy_document: view.state().shown(role.account, &role.trust),
+        description: role.description.clone(),
+        max_session_duration: role.max_session_secs,
+        permissions_boundary: None,
+        tags: Vec::new(),
+    }
+}
+
+/// A role, with all that is known.
+pub(super) fn role(role: &Role, view: &View<'_>) -> RoleDescription {
+    RoleDescription {
+        permissions_boundary: boundary(role.boundary, view),
+        tags: role.tags.clone(),
+        ..listed_role(role, view)
+    }
+}
+
+fn boundary(policy: Option<PolicyRef>, view: &View<'_>) -> Option<String> {
+    Some(view.state().policy_arn(policy?)?.as_ref().to_owned())
+}
+
+/// A managed policy, as listings show it.
+pub(super) fn listed_policy(policy: &ManagedPolicy, view: &View<'_>) -> PolicyDescription {
+    let reference = PolicyRef::Customer(policy.id);
+    PolicyDescription {
+        policy_name: policy.name.as_str().to_owned(),
+        policy_id: policy.id.as_str().to_owned(),
+        arn: policy.arn().to_owned(),
+        path: policy.path.as_str().to_owned(),
+        default_version_id: version_id(policy.default_version),
+        attachment_count: view.state().attachment_count(reference, view.namespace.account),
+        permissions_boundary_usage_count: view.state().boundary_count(reference, view.namespace.account),
+        description: None,
+        create_date: policy.created,
+        update_date: policy.updated,
+        tags: Vec::new(),
+    }
+}
+
+/// A managed policy, with all that is known.
+pub(super) fn policy(policy: &ManagedPolicy, view: &View<'_>) -> PolicyDescription {
+    PolicyDescription {
+        description: policy.description.clone(),
+        tags: policy.tags.clone(),
+        ..listed_policy(policy, view)
+    }
+}
+
+/// A policy that is built in. It has no date but the epoch's.
+pub(super) fn built_in_policy(policy: BuiltInPolicy, view: &View<'_>) -> PolicyDescription {
+    let reference = PolicyRef::BuiltIn(policy);
+    PolicyDescription {
+        policy_name: policy.name().to_owned(),
+        policy_id: policy.id(),
+        arn: policy.arn().to_owned(),
+        path: "/".to_owned(),
+        default_version_id: version_id(BUILT_IN_VERSION),
+        attachment_count: view.state().attachment_count(reference, view.namespace.account),
+        permissions_boundary_usage_count: view.state().boundary_count(reference, view.namespace.account),
+        description: Some(policy.description().into()),
+        create_date: Timestamp::ZERO,
+        update_date: Timestamp::ZERO,
+        tags: Vec::new(),
+    }
+}
+
+/// The only version of a policy that is built in.
+pub(super) fn built_in_version(policy: BuiltInPolicy) -> (u32, PolicyVersionDescription) {
+    let description = PolicyVersionDescription {
+        document: Some(policy.text().into()),
+        version_id: version_id(BUILT_IN_VERSION),
+        is_default_version: true,
+        create_date: Timestamp::ZERO,
+    };
+    (BUILT_IN_VERSION, description)
+}
+
+/// A version of a managed policy.
+pub(super) fn version(policy: &ManagedPolicy, version: &PolicyVersion) -> PolicyVersionDescription {
+    PolicyVersionDescription {
+        document: Some(version.document.text().clone()),
+        version_id: version_id(version.number),
+        is_default_version: version.number == policy.default_version,
+        create_date: version.created,
+    }
+}
+
+/// `v` and the number of a version.
+pub(super) fn version_id(number: u32) -> String {
+    format!("v{number}")
+}
+
+/// An access key of a user, or of root.
+pub(super) fn access_key(key: &AccessKey, user: Option<&UserName>) -> AccessKeyMetadata {
+    AccessKeyMetadata {
+        user_name: user.cloned(),
+        access_key_id: key.id.clone(),
+        status: if key.active { "Active" } else { "Inactive" },
+        create_date: key.created,
+    }
+}
+
+/// The name and the ARN of a managed policy.
+pub(super) fn name_and_arn(policy: PolicyRef, view: &View<'_>) -> Option<(String, Arc<str>)> {
+    let arn = view.state().policy_arn(policy)?;
+    let name = arn.rsplit('/').next()?.to_owned();
+    Some((name, arn))
+}

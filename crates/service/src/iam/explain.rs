@@ -1,0 +1,99 @@
+//! Explanations of decisions on requests that nobody makes, by the policies in force.
+
+use std::borrow::Cow;
+
+use types::{ApiError, ErrorCode, IdentityKind, Principal, SessionName};
+
+use super::messages::{ExplainDecisionInput, ExplainDecisionOutput};
+use super::simulate::no_such_source;
+use super::validate::{AskedObject, DecisionAsked, Entity, IdentityRequest, explain_decision};
+use crate::pipeline::authorize::explain::explain;
+use crate::pipeline::authorize::{Action, Authorized, KeyObject, Object, RoleObject, SecretObject, must_be_allowed};
+use crate::pipeline::macros::use_case;
+use crate::pipeline::{Read, View};
+
+/// The name of a role's session in an explanation that names none.
+const SESSION: &str = "explained";
+const PROVIDER_NEEDS_ROLE: &str = "For an identity provider, the resource must be a role ARN and the action one of \
+                                   sts:AssumeRoleWithWebIdentity, sts:TagSession and sts:SetSourceIdentity.";
+
+use_case! {
+    /// Explains the decision on a request that the principal would make.
+    // An explanation tells no more than a simulation, so it needs the same permission.
+    ExplainDecision(ExplainDecisionInput => IdentityRequest<DecisionAsked>) -> ExplainDecisionOutput = explain_decision,
+        action = SimulatePrincipalPolicy;
+}
+
+impl Read for ExplainDecision {
+    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+        let Entity::Source(arn) = &request.entity else { return Err(ErrorCode::InternalService.into()) };
+        let own = view.as_if_by(view.principal.clone(), &request.namespace);
+        let object = object(&request.object, &own);
+        // The answer quotes the object's own policy, which not everybody may read who may simulate.
+        let given = request.given.as_deref();
+        match &object {
+            Object::Secret(_) => must_be_allowed(&own, Action::GetResourcePolicy, &object, given).map(drop)?,
+            Object::Key(_) => must_be_allowed(&own, Action::GetKeyPolicy, &object, given).map(drop)?,
+            Object::Topic { .. } => must_be_allowed(&own, Action::GetTopicAttributes, &object, given).map(drop)?,
+            Object::Role(RoleObject { arn, role }) => {
+                let tags = role.map_or(&[][..], |role| &role.tags);
+                let role = Object::Named { arn: arn.as_ref().into(), tags };
+                must_be_allowed(&own, Action::GetRole, &role, given).map(drop)?;
+            }
+            Object::Any | Object::Named { .. } | Object::Nothing => {}
+        }
+        if let Some(provider) = view.state().oidc_provider(arn).filter(|found| found.account == view.namespace.account)
+        {
+            return match &object {
+                Object::Role(role) if request.action != Action::AssumeRole => {
+                    Ok(role.explain_web_identity(&own, provider, request.action, &request.entries))
+                }
+                _ => Err(ApiError::new(ErrorCode::InvalidInput, PROVIDER_NEEDS_ROLE)),
+            };
+        }
+        let principal = principal(arn, view).ok_or_else(|| no_such_source(arn))?;
+        explain(&own, &view.as_if_by(principal, &request.namespace), request.action, &object, &request.entries)
+    }
+}
+
+fn object<'v>(asked: &'v AskedObject, view: &'v View<'_>) -> Object<'v> {
+    let state = view.state();
+    match asked {
+        AskedObject::Any => Object::Any,
+        AskedObject::Secret(target) => Object::Secret(SecretObject::of(target, view)),
+        AskedObject::Role(arn) => Object::Role(RoleObject::of(arn, view)),
+        AskedObject::NewSecret(arn) => {
+            Object::Secret(SecretObject { arn: Cow::Borrowed(arn.as_str()), secret: None, policy: None })
+        }
+        AskedObject::Key(target) => Object::Key(KeyObject::of(target, view)),
+        AskedObject::Arn(arn) => {
+            let topic = state.monitoring().topic_by_arn(&view.namespace, arn);
+            if let Some(topic) = topic.filter(|topic| topic.terms.policy.is_some()) {
+                return Object::Topic { arn, topic };
+            }
+            let id = state.id_of_arn(arn);
+            let of_user = id.and_then(|id| state.user(&id)).map(|user| user.tags.as_slice());
+            let of_role = || id.and_then(|id| state.role(&id)).map(|role| role.tags.as_slice());
+            Object::Named { arn: Cow::Borrowed(arn), tags: of_user.or_else(of_role).unwrap_or_default() }
+        }
+    }
+}
+
+/// The principal that an ARN of the caller's account names. A role gets a session of its own.
+fn principal(arn: &str, view: &View<'_>) -> Option<Principal> {
+    let (account, state) = (view.namespace.account, view.state());
+    let root = Principal::Root(account);
+    if root.arn() == arn {
+        return Some(root);
+    }
+    let id = state.id_of_arn(arn)?;
+    let found = match id.kind() {
+        IdentityKind::User => state.user(&id)?.principal(),
+        IdentityKind::Role => {
+            let session = arn.strip_prefix("arn:aws:sts:").and_then(|rest| rest.rsplit('/').next());
+            state.role(&id)?.session(SessionName::parse(session.unwrap_or(SESSION)).ok()?)
+        }
+        IdentityKind::Group | IdentityKind::Policy => return None,
+    };
+    Some(found).filter(|found| found.account() == Some(account))
+}

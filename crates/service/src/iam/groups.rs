@@ -1,0 +1,125 @@
+//! Groups, and who is in them.
+
+use state::{Applied, Group, IdentityChange, IdentityRefusal, NewGroup};
+use std::sync::Arc;
+use types::ApiError;
+
+use super::errors::refusal;
+use super::messages::{
+    AddUserToGroupInput, CreateGroupInput, CreateGroupOutput, DeleteGroupInput, GetGroupInput, GetGroupOutput,
+    GroupDescription, ListGroupsForUserInput, ListGroupsInput, ListGroupsOutput, RemoveUserFromGroupInput,
+    UpdateGroupInput,
+};
+use super::pagination::{Listing, page, page_from};
+use super::validate::{
+    Entity, IdentityRequest, ListedUnder, Membership, NewGroupAsked, Page, RenamedGroup, add_user_to_group,
+    create_group, delete_group, get_group, list_groups, list_groups_for_user, no_such, remove_user_from_group,
+    update_group,
+};
+use super::{applied, change, describe, group, id_of, may_become, user};
+use crate::pipeline::authorize::{Action, Authorized};
+use crate::pipeline::macros::{changes, use_case};
+use crate::pipeline::{Plan, Read, View, Write};
+
+use_case! {
+    /// Makes a group.
+    CreateGroup(CreateGroupInput => IdentityRequest<NewGroupAsked>) -> CreateGroupOutput = create_group;
+    /// Shows a group, and its users.
+    GetGroup(GetGroupInput => IdentityRequest<Page>) -> GetGroupOutput = get_group;
+    /// Lists the groups of the account.
+    ListGroups(ListGroupsInput => IdentityRequest<ListedUnder>) -> ListGroupsOutput = list_groups;
+    /// Lists the groups of a user.
+    ListGroupsForUser(ListGroupsForUserInput => IdentityRequest<Page>) -> ListGroupsOutput = list_groups_for_user;
+}
+
+changes! {
+    type Change = IdentityChange;
+
+    /// Gives a group another name or path.
+    UpdateGroup(UpdateGroupInput => IdentityRequest<RenamedGroup>) -> () = update_group, change = |request, view| {
+        let Entity::Group(name) = &request.entity else { return Err(no_such("group", "")) };
+        let group = group(view, name)?;
+        let (name, path) = (request.name.clone(), request.path.clone());
+        let future = Entity::NewGroup(path.clone().unwrap_or_else(|| group.path.clone()), name.clone().unwrap_or_else(|| group.name.clone()));
+        may_become(view, Action::UpdateGroup, &future, &[])?;
+        Ok(IdentityChange::UpdateGroup { group: group.id, name, path })
+    };
+    /// Deletes a group without users and policies.
+    DeleteGroup(DeleteGroupInput => IdentityRequest<()>) -> () = delete_group, change = |request, view| {
+        id_of(&request.entity, view).map(IdentityChange::DeleteGroup)
+    };
+    /// Puts a user into a group.
+    AddUserToGroup(AddUserToGroupInput => IdentityRequest<Membership>) -> () = add_user_to_group,
+        change = |request, view| {
+            let group = id_of(&request.entity, view)?;
+            Ok(IdentityChange::AddUserToGroup { user: user(view, &request.user)?.id, group })
+        };
+    /// Takes a user out of a group.
+    RemoveUserFromGroup(RemoveUserFromGroupInput => IdentityRequest<Membership>) -> () = remove_user_from_group,
+        change = |request, view| {
+            let group = id_of(&request.entity, view)?;
+            Ok(IdentityChange::RemoveUserFromGroup { user: user(view, &request.user)?.id, group })
+        };
+}
+
+impl Write for CreateGroup {
+    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        let new = NewGroup { id: request.id, name: request.name.clone(), path: request.path.clone() };
+        Ok(change(view, IdentityChange::CreateGroup(new)))
+    }
+
+    fn output(done: Applied, request: &Self::Request, view: &View<'_>) -> Option<Self::Output> {
+        let group = GroupDescription {
+            path: request.path.as_str().to_owned(),
+            group_name: request.name.clone(),
+            group_id: request.id,
+            arn: request.entity.future_arn(view.namespace.account)?,
+            create_date: applied(&done)?.at,
+        };
+        Some(CreateGroupOutput { group })
+    }
+
+    fn refused_by_identity(why: IdentityRefusal, request: &Self::Request, _: &View<'_>) -> ApiError {
+        refusal(why, &request.entity)
+    }
+}
+
+impl Read for GetGroup {
+    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+        let Entity::Group(name) = &request.entity else { return Err(no_such("group", "")) };
+        let group = group(view, name)?;
+        let listing = Listing { action: Action::GetGroup, of: &[group.id.as_str()] };
+        let (users, marker) = page_from(view, &listing, &request, |after| {
+            view.state().members(group, after).map(|user| (user.name.folded().as_ref().to_owned(), user))
+        })?;
+        let users = users.into_iter().map(|user| describe::listed_user(user)).collect();
+        Ok(GetGroupOutput { group: describe::group(group), users, marker })
+    }
+}
+
+impl Read for ListGroups {
+    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+        let listing = Listing { action: Action::ListGroups, of: &[&request.path_prefix] };
+        let (groups, marker) = page_from(view, &listing, &request.page, |after| {
+            let groups = view.state().groups(view.namespace.account, after);
+            groups.filter(|group| group.path.as_str().starts_with(&request.path_prefix)).map(by_name)
+        })?;
+        Ok(ListGroupsOutput { groups: groups.into_iter().map(|group| describe::group(group)).collect(), marker })
+    }
+}
+
+impl Read for ListGroupsForUser {
+    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+        let Entity::User(name) = &request.entity else { return Err(no_such("user", "")) };
+        let user = user(view, name)?;
+        let listing = Listing { action: Action::ListGroupsForUser, of: &[user.id.as_str()] };
+        let mut groups: Vec<_> = user.groups.iter().filter_map(|id| view.state().group(id)).map(by_name).collect();
+        groups.sort_unstable_by(|one, other| one.0.cmp(&other.0));
+        let (groups, marker) = page(view, &listing, &request, groups.into_iter())?;
+        Ok(ListGroupsOutput { groups: groups.into_iter().map(|group| describe::group(group)).collect(), marker })
+    }
+}
+
+fn by_name(group: &Arc<Group>) -> (String, &Arc<Group>) {
+    (group.name.folded().as_ref().to_owned(), group)
+}

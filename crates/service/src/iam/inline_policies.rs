@@ -1,0 +1,116 @@
+//! Inline policies of users, groups and roles.
+
+use state::IdentityChange;
+use types::{ApiError, ErrorCode};
+
+use super::id_of;
+use super::messages::{
+    DeleteGroupPolicyInput, DeleteRolePolicyInput, DeleteUserPolicyInput, GetGroupPolicyInput, GetRolePolicyInput,
+    GetUserPolicyInput, IdentityName, InlinePolicyOutput, ListGroupPoliciesInput, ListInlinePoliciesOutput,
+    ListRolePoliciesInput, ListUserPoliciesInput, PutGroupPolicyInput, PutRolePolicyInput, PutUserPolicyInput,
+};
+use super::pagination::{Listing, page};
+use super::validate::{
+    Entity, IdentityRequest, InlineNamed, InlinePut, Page, delete_group_policy, delete_role_policy, delete_user_policy,
+    get_group_policy, get_role_policy, get_user_policy, list_group_policies, list_role_policies, list_user_policies,
+    put_group_policy, put_role_policy, put_user_policy,
+};
+use crate::pipeline::authorize::{Action, Authorized};
+use crate::pipeline::macros::{changes, use_case};
+use crate::pipeline::{Read, View};
+
+use_case! {
+    /// Shows an inline policy of a user.
+    GetUserPolicy(GetUserPolicyInput => IdentityRequest<InlineNamed>) -> InlinePolicyOutput = get_user_policy;
+    /// Shows an inline policy of a group.
+    GetGroupPolicy(GetGroupPolicyInput => IdentityRequest<InlineNamed>) -> InlinePolicyOutput = get_group_policy;
+    /// Shows an inline policy of a role.
+    GetRolePolicy(GetRolePolicyInput => IdentityRequest<InlineNamed>) -> InlinePolicyOutput = get_role_policy;
+    /// Lists the inline policies of a user.
+    ListUserPolicies(ListUserPoliciesInput => IdentityRequest<Page>) -> ListInlinePoliciesOutput = list_user_policies;
+    /// Lists the inline policies of a group.
+    ListGroupPolicies(ListGroupPoliciesInput => IdentityRequest<Page>) -> ListInlinePoliciesOutput
+        = list_group_policies;
+    /// Lists the inline policies of a role.
+    ListRolePolicies(ListRolePoliciesInput => IdentityRequest<Page>) -> ListInlinePoliciesOutput = list_role_policies;
+}
+
+changes! {
+    type Change = IdentityChange;
+
+    /// Gives a user an inline policy, in the place of the one of its name.
+    PutUserPolicy(PutUserPolicyInput => IdentityRequest<InlinePut>) -> () = put_user_policy, change = put;
+    /// Gives a group an inline policy, in the place of the one of its name.
+    PutGroupPolicy(PutGroupPolicyInput => IdentityRequest<InlinePut>) -> () = put_group_policy, change = put;
+    /// Gives a role an inline policy, in the place of the one of its name.
+    PutRolePolicy(PutRolePolicyInput => IdentityRequest<InlinePut>) -> () = put_role_policy, change = put;
+    /// Deletes an inline policy of a user.
+    DeleteUserPolicy(DeleteUserPolicyInput => IdentityRequest<InlineNamed>) -> () = delete_user_policy, change = delete;
+    /// Deletes an inline policy of a group.
+    DeleteGroupPolicy(DeleteGroupPolicyInput => IdentityRequest<InlineNamed>) -> () = delete_group_policy,
+        change = delete;
+    /// Deletes an inline policy of a role.
+    DeleteRolePolicy(DeleteRolePolicyInput => IdentityRequest<InlineNamed>) -> () = delete_role_policy, change = delete;
+}
+
+fn put(request: &IdentityRequest<InlinePut>, view: &View<'_>) -> Result<IdentityChange, ApiError> {
+    let of = id_of(&request.entity, view)?;
+    Ok(IdentityChange::PutInlinePolicy { of, name: request.name.clone(), document: request.document.clone() })
+}
+
+fn delete(request: &IdentityRequest<InlineNamed>, view: &View<'_>) -> Result<IdentityChange, ApiError> {
+    // The policy is looked up for the text of a refusal.
+    get(request, view)?;
+    let of = id_of(&request.entity, view)?;
+    Ok(IdentityChange::DeleteInlinePolicy { of, name: request.name.clone() })
+}
+
+fn get(request: &IdentityRequest<InlineNamed>, view: &View<'_>) -> Result<InlinePolicyOutput, ApiError> {
+    let id = id_of(&request.entity, view)?;
+    let (owner, kind) = match &request.entity {
+        Entity::Group(name) => (IdentityName::Group(name.clone()), "group"),
+        Entity::Role(name) => (IdentityName::Role(name.clone()), "role"),
+        Entity::User(name) => (IdentityName::User(name.clone()), "user"),
+        // Nothing else has inline policies.
+        _ => return Err(ErrorCode::InternalService.into()),
+    };
+    let found = view.state().permissions(&id).and_then(|permissions| permissions.inline_named(&request.name));
+    let found = found.ok_or_else(|| {
+        let text = format!("The {kind} policy with name {} cannot be found.", request.name);
+        ApiError::new(ErrorCode::NoSuchEntity, text)
+    })?;
+    Ok(InlinePolicyOutput { owner, policy_name: request.name.clone(), policy_document: found.document.text().clone() })
+}
+
+fn list(
+    action: Action,
+    request: &IdentityRequest<Page>,
+    view: &View<'_>,
+) -> Result<ListInlinePoliciesOutput, ApiError> {
+    let id = id_of(&request.entity, view)?;
+    let listing = Listing { action, of: &[id.as_str()] };
+    let inline = view.state().permissions(&id).map(|permissions| &permissions.inline);
+    let names = inline.into_iter().flatten().map(|policy| (policy.name.as_str().to_owned(), policy.name.clone()));
+    let (policy_names, marker) = page(view, &listing, request, names)?;
+    Ok(ListInlinePoliciesOutput { policy_names, marker })
+}
+
+macro_rules! reads {
+    (gets: $($get:ident),+; lists: $($list:ident),+;) => {
+        $(impl Read for $get {
+            async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+                get(&request, view)
+            }
+        })+
+        $(impl Read for $list {
+            async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+                list(Action::$list, &request, view)
+            }
+        })+
+    };
+}
+
+reads! {
+    gets: GetUserPolicy, GetGroupPolicy, GetRolePolicy;
+    lists: ListUserPolicies, ListGroupPolicies, ListRolePolicies;
+}

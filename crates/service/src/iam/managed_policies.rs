@@ -1,0 +1,229 @@
+//! Managed policies and their versions.
+
+use state::{Applied, IdentityChange, IdentityRefusal, NewPolicy, PolicyRef};
+use types::ApiError;
+
+use super::errors::refusal;
+use super::messages::{
+    CreatePolicyInput, CreatePolicyVersionInput, DeletePolicyInput, DeletePolicyVersionInput, GetPolicyInput,
+    GetPolicyVersionInput, ListPoliciesInput, ListPoliciesOutput, ListPolicyVersionsInput, ListPolicyVersionsOutput,
+    PolicyDescription, PolicyOutput, PolicyVersionDescription, PolicyVersionOutput, SetDefaultPolicyVersionInput,
+};
+use super::pagination::{Listing, page, page_from};
+use super::validate::{
+    Entity, IdentityRequest, ListedPolicies, NewPolicyAsked, NewVersion, Page, Usage, VersionAsked, create_policy,
+    create_policy_version, delete_policy, delete_policy_version, get_policy, get_policy_version, list_policies,
+    list_policy_versions, no_such_version, set_default_policy_version,
+};
+use super::{applied, change, describe, id_of, note, own_policy, policy_ref};
+use crate::pipeline::authorize::{Action, Authorized, may_tag};
+use crate::pipeline::macros::{changes, use_case};
+use crate::pipeline::{Plan, Read, UseCase, View, Write};
+
+use_case! {
+    /// Makes a managed policy.
+    CreatePolicy(CreatePolicyInput => IdentityRequest<NewPolicyAsked>) -> PolicyOutput = create_policy;
+    /// Shows a managed policy.
+    GetPolicy(GetPolicyInput => IdentityRequest<()>) -> PolicyOutput = get_policy;
+    /// Lists managed policies: those of the account, and those that are built in.
+    ListPolicies(ListPoliciesInput => IdentityRequest<ListedPolicies>) -> ListPoliciesOutput = list_policies;
+    /// Makes a version of a managed policy.
+    CreatePolicyVersion(CreatePolicyVersionInput => IdentityRequest<NewVersion>) -> PolicyVersionOutput
+        = create_policy_version;
+    /// Shows a version of a managed policy.
+    GetPolicyVersion(GetPolicyVersionInput => IdentityRequest<VersionAsked>) -> PolicyVersionOutput
+        = get_policy_version;
+    /// Lists the versions of a managed policy, the newest first.
+    ListPolicyVersions(ListPolicyVersionsInput => IdentityRequest<Page>) -> ListPolicyVersionsOutput
+        = list_policy_versions;
+}
+
+changes! {
+    type Change = IdentityChange;
+
+    /// Deletes a managed policy that is attached to no identity.
+    DeletePolicy(DeletePolicyInput => IdentityRequest<()>) -> () = delete_policy, change = |request, view| {
+        id_of(&request.entity, view).map(IdentityChange::DeletePolicy)
+    };
+    /// Deletes a version of a managed policy that is not in force.
+    DeletePolicyVersion(DeletePolicyVersionInput => IdentityRequest<VersionAsked>) -> () = delete_policy_version,
+        change = |request, view| {
+            let (policy, version) = version_of(request, view)?;
+            Ok(IdentityChange::DeletePolicyVersion { policy, version })
+        };
+    /// Puts a version of a managed policy in force.
+    SetDefaultPolicyVersion(SetDefaultPolicyVersionInput => IdentityRequest<VersionAsked>) -> ()
+        = set_default_policy_version, change = |request, view| {
+            let (policy, version) = version_of(request, view)?;
+            Ok(IdentityChange::SetDefaultPolicyVersion { policy, version })
+        };
+}
+
+impl Write for CreatePolicy {
+    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        may_tag(view, Action::TagPolicy, &request.tags, &**request)?;
+        let new = NewPolicy {
+            id: request.id,
+            name: request.name.clone(),
+            path: request.path.clone(),
+            description: request.description.clone(),
+            document: request.document.clone(),
+            tags: request.tags.clone(),
+        };
+        Ok(change(view, IdentityChange::CreatePolicy(new)))
+    }
+
+    fn output(done: Applied, request: &Self::Request, view: &View<'_>) -> Option<Self::Output> {
+        let applied = applied(&done)?;
+        let policy = PolicyDescription {
+            policy_name: request.name.as_str().to_owned(),
+            policy_id: request.id.as_str().to_owned(),
+            arn: request.entity.future_arn(view.namespace.account)?,
+            path: request.path.as_str().to_owned(),
+            default_version_id: describe::version_id(applied.version?),
+            attachment_count: 0,
+            permissions_boundary_usage_count: 0,
+            description: request.description.clone(),
+            create_date: applied.at,
+            update_date: applied.at,
+            tags: request.tags.clone(),
+        };
+        Some(PolicyOutput { policy })
+    }
+
+    fn refused_by_identity(why: IdentityRefusal, request: &Self::Request, _: &View<'_>) -> ApiError {
+        refusal(why, &request.entity)
+    }
+}
+
+impl Write for CreatePolicyVersion {
+    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        new_version(request, view).map(|new| change(view, new))
+    }
+
+    fn output(done: Applied, request: &Self::Request, view: &View<'_>) -> Option<Self::Output> {
+        let applied = applied(&done)?;
+        note(Self::ACTION, &new_version(request, view).ok()?, view);
+        let policy_version = PolicyVersionDescription {
+            document: None,
+            version_id: describe::version_id(applied.version?),
+            is_default_version: request.set_default,
+            create_date: applied.at,
+        };
+        Some(PolicyVersionOutput { policy_version })
+    }
+
+    fn refused_by_identity(why: IdentityRefusal, request: &Self::Request, _: &View<'_>) -> ApiError {
+        refusal(why, &request.entity)
+    }
+}
+
+impl Read for GetPolicy {
+    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+        let arn = arn(&request.entity);
+        let policy = match policy_ref(view, arn)? {
+            PolicyRef::BuiltIn(policy) => describe::built_in_policy(policy, view),
+            PolicyRef::Customer(_) => describe::policy(own_policy(view, arn)?, view),
+        };
+        Ok(PolicyOutput { policy })
+    }
+}
+
+impl Read for ListPolicies {
+    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+        let asked: &ListedPolicies = &request;
+        let scope = format!("{}{}{}{:?}", asked.built_in, asked.customer, asked.only_attached, asked.usage);
+        let listing = Listing { action: Action::ListPolicies, of: &[&scope, &asked.path_prefix] };
+        let (state, account) = (view.state(), view.namespace.account);
+        let mut built_in: Vec<_> = state::BuiltInPolicy::ALL.iter().filter(|_| asked.built_in).collect();
+        built_in.sort_unstable_by_key(|policy| policy.name().to_ascii_lowercase());
+        let built_in = built_in
+            .into_iter()
+            .map(|policy| (format!("1{}", policy.name().to_ascii_lowercase()), PolicyRef::BuiltIn(*policy), "/"));
+        let is_listed = |(_, policy, path): &(String, PolicyRef, &str)| {
+            let attached = || state.attachment_count(*policy, account) > 0;
+            let bounds = || state.boundary_count(*policy, account) > 0;
+            let has_usage = match asked.usage {
+                None => true,
+                Some(Usage::Permissions) => attached(),
+                Some(Usage::Boundary) => bounds(),
+            };
+            path.starts_with(&asked.path_prefix) && has_usage && (!asked.only_attached || attached())
+        };
+        let (policies, marker) = page_from(view, &listing, &asked.page, |after| {
+            // Built-in policies come last.
+            let has_customers = asked.customer && after.is_none_or(|key| key.starts_with('0'));
+            let customer = state.managed_policies(account, after.and_then(|key| key.strip_prefix('0')));
+            let customer = customer.take(if has_customers { usize::MAX } else { 0 }).map(|policy| {
+                (format!("0{}", policy.name.folded()), PolicyRef::Customer(policy.id), policy.path.as_str())
+            });
+            customer.chain(built_in).filter(is_listed).map(|(key, policy, _)| (key, policy))
+        })?;
+        let described = policies.into_iter().filter_map(|policy| match policy {
+            PolicyRef::BuiltIn(policy) => {
+                Some(PolicyDescription { description: None, ..describe::built_in_policy(policy, view) })
+            }
+            PolicyRef::Customer(id) => {
+                view.state().managed_policy(&id).map(|policy| describe::listed_policy(policy, view))
+            }
+        });
+        Ok(ListPoliciesOutput { policies: described.collect(), marker })
+    }
+}
+
+impl Read for GetPolicyVersion {
+    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+        let versions = versions(arn(&request.entity), view)?;
+        let found = versions.into_iter().find(|(number, _)| Some(*number) == request.number);
+        let found = found.ok_or_else(|| no_such_version(arn(&request.entity), &request.given))?;
+        Ok(PolicyVersionOutput { policy_version: found.1 })
+    }
+}
+
+impl Read for ListPolicyVersions {
+    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+        let arn = arn(&request.entity);
+        let mut versions = versions(arn, view)?;
+        versions.sort_unstable_by_key(|(number, _)| std::cmp::Reverse(*number));
+        let listing = Listing { action: Action::ListPolicyVersions, of: &[arn] };
+        let entries = versions.into_iter().map(|(number, version)| {
+            let version = PolicyVersionDescription { document: None, ..version };
+            // Keys rise while the numbers fall.
+            (format!("{:010}", u32::MAX - number), version)
+        });
+        let (versions, marker) = page(view, &listing, &request, entries)?;
+        Ok(ListPolicyVersionsOutput { versions, marker })
+    }
+}
+
+fn versions(arn: &str, view: &View<'_>) -> Result<Vec<(u32, PolicyVersionDescription)>, ApiError> {
+    Ok(match policy_ref(view, arn)? {
+        PolicyRef::BuiltIn(policy) => vec![describe::built_in_version(policy)],
+        PolicyRef::Customer(_) => {
+            let policy = own_policy(view, arn)?;
+            policy.versions.iter().map(|version| (version.number, describe::version(policy, version))).collect()
+        }
+    })
+}
+
+fn new_version(request: &IdentityRequest<NewVersion>, view: &View<'_>) -> Result<IdentityChange, ApiError> {
+    let policy = id_of(&request.entity, view)?;
+    let (document, set_default) = (request.document.clone(), request.set_default);
+    Ok(IdentityChange::CreatePolicyVersion { policy, document, set_default })
+}
+
+/// A version that is there, for the words of a refusal.
+fn version_of(request: &IdentityRequest<VersionAsked>, view: &View<'_>) -> Result<(types::UniqueId, u32), ApiError> {
+    let arn = arn(&request.entity);
+    let policy = own_policy(view, arn)?;
+    let version = request.number.filter(|number| policy.version(*number).is_some());
+    version.map(|version| (policy.id, version)).ok_or_else(|| no_such_version(arn, &request.given))
+}
+
+/// The ARN that the request names.
+pub(super) fn arn(entity: &Entity) -> &str {
+    match entity {
+        Entity::Policy(arn) => arn,
+        _ => "",
+    }
+}

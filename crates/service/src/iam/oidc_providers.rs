@@ -1,0 +1,198 @@
+//! Identity providers.
+
+use std::sync::Arc;
+
+use key_service::{Barrier, SealedKind};
+use state::{Applied, IdentityChange, IdentityRefusal, OidcProvider, ProviderFacts, TokenReview};
+use types::{ApiError, ErrorCode, Plaintext, Tag, limits};
+
+use super::errors::refusal;
+use super::messages::{
+    AddClientIDToOpenIDConnectProviderInput, CreateOpenIDConnectProviderInput, CreateOpenIDConnectProviderOutput,
+    DeleteOpenIDConnectProviderInput, GetOpenIDConnectProviderInput, GetOpenIDConnectProviderOutput,
+    ListOpenIDConnectProviderTagsInput, ListOpenIDConnectProvidersInput, ListOpenIDConnectProvidersOutput,
+    ListTagsOutput, RemoveClientIDFromOpenIDConnectProviderInput, TagOpenIDConnectProviderInput,
+    UntagOpenIDConnectProviderInput, UpdateOpenIDConnectProviderKeysInput, UpdateOpenIDConnectProviderThumbprintInput,
+    UpdateOpenIDConnectProviderTokenReviewInput,
+};
+use super::validate::{
+    ApiServerAsked, ClientId, Entity, IdentityRequest, KeySource, NewProviderAsked, Page, Thumbprints,
+    add_client_id_to_open_id_connect_provider, create_open_id_connect_provider, delete_open_id_connect_provider,
+    get_open_id_connect_provider, list_open_id_connect_provider_tags, list_open_id_connect_providers, no_such_provider,
+    remove_client_id_from_open_id_connect_provider, tag_open_id_connect_provider, untag_open_id_connect_provider,
+    update_open_id_connect_provider_keys, update_open_id_connect_provider_thumbprint,
+    update_open_id_connect_provider_token_review,
+};
+use super::{change, note, tags};
+use crate::pipeline::authorize::{Action, Authorized, may_tag};
+use crate::pipeline::macros::{changes, use_case};
+use crate::pipeline::{Plan, Read, UseCase, View, Write};
+
+use_case! {
+    /// Makes an identity provider known.
+    CreateOpenIDConnectProvider(CreateOpenIDConnectProviderInput => IdentityRequest<NewProviderAsked>)
+        -> CreateOpenIDConnectProviderOutput = create_open_id_connect_provider;
+    /// Shows an identity provider.
+    GetOpenIDConnectProvider(GetOpenIDConnectProviderInput => IdentityRequest<()>) -> GetOpenIDConnectProviderOutput
+        = get_open_id_connect_provider;
+    /// Lists the identity providers of the account.
+    ListOpenIDConnectProviders(ListOpenIDConnectProvidersInput => IdentityRequest<()>)
+        -> ListOpenIDConnectProvidersOutput = list_open_id_connect_providers;
+    /// Lists the tags of an identity provider.
+    ListOpenIDConnectProviderTags(ListOpenIDConnectProviderTagsInput => IdentityRequest<Page>) -> ListTagsOutput
+        = list_open_id_connect_provider_tags;
+}
+
+changes! {
+    type Change = IdentityChange;
+
+    /// Has an identity provider be known no more. Sessions that it has vouched for go on.
+    DeleteOpenIDConnectProvider(DeleteOpenIDConnectProviderInput => IdentityRequest<()>) -> ()
+        = delete_open_id_connect_provider, change = |request, view| {
+            provider(&request.entity, view).map(|known| IdentityChange::DeleteOidcProvider(known.facts.arn.clone()))
+        };
+    /// Lets an audience in. One that is there stays so.
+    AddClientIDToOpenIDConnectProvider(AddClientIDToOpenIDConnectProviderInput => IdentityRequest<ClientId>) -> ()
+        = add_client_id_to_open_id_connect_provider, change = |request, view| {
+            let mut facts = provider(&request.entity, view)?.facts.clone();
+            if !facts.client_ids.contains(&request.0) {
+                if facts.client_ids.len() >= limits::CLIENT_IDS_PER_PROVIDER {
+                    let most = limits::CLIENT_IDS_PER_PROVIDER;
+                    let text = format!("Cannot exceed quota for ClientIdsPerOpenIdConnectProvider: {most}");
+                    return Err(ApiError::new(ErrorCode::LimitExceeded, text));
+                }
+                facts.client_ids.push(request.0.clone());
+            }
+            Ok(IdentityChange::ChangeOidcProvider(facts))
+        };
+    /// Removes an audience from an identity provider. An audience that the provider does not have is no error.
+    RemoveClientIDFromOpenIDConnectProvider(RemoveClientIDFromOpenIDConnectProviderInput => IdentityRequest<ClientId>)
+        -> () = remove_client_id_from_open_id_connect_provider, change = |request, view| {
+            let mut facts = provider(&request.entity, view)?.facts.clone();
+            facts.client_ids.retain(|known| *known != request.0);
+            Ok(IdentityChange::ChangeOidcProvider(facts))
+        };
+    /// Changes the thumbprints of an identity provider.
+    UpdateOpenIDConnectProviderThumbprint(UpdateOpenIDConnectProviderThumbprintInput => IdentityRequest<Thumbprints>)
+        -> () = update_open_id_connect_provider_thumbprint, change = |request, view| {
+            let known = provider(&request.entity, view)?;
+            let facts = ProviderFacts { thumbprints: request.0.clone(), ..known.facts.clone() };
+            Ok(IdentityChange::ChangeOidcProvider(facts))
+        };
+    /// Changes the keys of an identity provider, or where they are fetched.
+    UpdateOpenIDConnectProviderKeys(UpdateOpenIDConnectProviderKeysInput => IdentityRequest<KeySource>) -> ()
+        = update_open_id_connect_provider_keys, change = |request, view| {
+            let known = provider(&request.entity, view)?;
+            Ok(IdentityChange::ChangeOidcProvider(with_source(known.facts.clone(), request)))
+        };
+    /// Has an API server review the tokens of an identity provider, or nobody.
+    UpdateOpenIDConnectProviderTokenReview(UpdateOpenIDConnectProviderTokenReviewInput => IdentityRequest<Option<ApiServerAsked>>)
+        -> () = update_open_id_connect_provider_token_review, change = |request, view| {
+            let provider = provider(&request.entity, view)?.facts.arn.clone();
+            let asked: &Option<ApiServerAsked> = request;
+            let review = asked.as_ref().map(|asked| TokenReview {
+                server: asked.server.clone(),
+                credential: seal_credential(view.barrier, &provider, &asked.credential),
+                authorities: asked.authorities.clone(),
+            });
+            Ok(IdentityChange::ReviewTokens { provider, review })
+        };
+    /// Sets tags of an identity provider.
+    TagOpenIDConnectProvider(TagOpenIDConnectProviderInput => IdentityRequest<Vec<Tag>>) -> ()
+        = tag_open_id_connect_provider, change = |request, view| {
+            let mut facts = provider(&request.entity, view)?.facts.clone();
+            let is_new = |known: &Tag| !request.iter().any(|tag| tag.key.eq_ignore_ascii_case(&known.key));
+            facts.tags.retain(is_new);
+            facts.tags.extend(request.iter().cloned());
+            Ok(IdentityChange::ChangeOidcProvider(facts))
+        };
+    /// Removes tags of an identity provider.
+    UntagOpenIDConnectProvider(UntagOpenIDConnectProviderInput => IdentityRequest<Vec<Arc<str>>>) -> ()
+        = untag_open_id_connect_provider, change = |request, view| {
+            let mut facts = provider(&request.entity, view)?.facts.clone();
+            facts.tags.retain(|tag| !request.iter().any(|key| key.eq_ignore_ascii_case(&tag.key)));
+            Ok(IdentityChange::ChangeOidcProvider(facts))
+        };
+}
+
+fn provider<'v>(entity: &Entity, view: &'v View<'_>) -> Result<&'v Arc<OidcProvider>, ApiError> {
+    let Entity::OidcProvider(arn) = entity else { return Err(ErrorCode::InternalService.into()) };
+    let provider = view.state().oidc_provider(arn).filter(|provider| provider.account == view.namespace.account);
+    provider.ok_or_else(|| no_such_provider(arn))
+}
+
+fn seal_credential(barrier: &Barrier, arn: &str, credential: &Plaintext) -> Arc<[u8]> {
+    barrier.seal(SealedKind::ReviewCredential, arn.as_bytes(), credential.expose_secret()).into()
+}
+
+fn new_provider(request: &NewProviderAsked) -> IdentityChange {
+    let facts = ProviderFacts {
+        arn: request.arn.clone(),
+        url: request.url.clone(),
+        token_issuer: request.token_issuer.clone(),
+        client_ids: request.client_ids.clone(),
+        thumbprints: request.thumbprints.clone(),
+        keys: None,
+        keys_url: None,
+        authorities: None,
+        tags: request.tags.clone(),
+    };
+    IdentityChange::CreateOidcProvider(with_source(facts, &request.source))
+}
+
+fn with_source(facts: ProviderFacts, source: &KeySource) -> ProviderFacts {
+    let KeySource { keys, keys_url, authorities } = source;
+    ProviderFacts { keys: keys.clone(), keys_url: keys_url.clone(), authorities: authorities.clone(), ..facts }
+}
+
+impl Write for CreateOpenIDConnectProvider {
+    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        may_tag(view, Action::TagOpenIDConnectProvider, &request.tags, &**request)?;
+        Ok(change(view, new_provider(request)))
+    }
+
+    fn output(_: Applied, request: &Self::Request, view: &View<'_>) -> Option<Self::Output> {
+        note(Self::ACTION, &new_provider(request), view);
+        let open_id_connect_provider_arn = request.arn.as_ref().to_owned();
+        Some(CreateOpenIDConnectProviderOutput { open_id_connect_provider_arn, tags: request.tags.clone() })
+    }
+
+    fn refused_by_identity(why: IdentityRefusal, request: &Self::Request, _: &View<'_>) -> ApiError {
+        refusal(why, &request.entity)
+    }
+}
+
+impl Read for GetOpenIDConnectProvider {
+    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+        let OidcProvider { facts, review, created, .. } = provider(&request.entity, view)?.as_ref();
+        let texts = |texts: &[Arc<str>]| texts.iter().map(|text| text.as_ref().to_owned()).collect();
+        let text = |text: &Option<Arc<str>>| text.as_deref().map(str::to_owned);
+        Ok(GetOpenIDConnectProviderOutput {
+            url: facts.issuer().to_owned(),
+            client_id_list: texts(&facts.client_ids),
+            thumbprint_list: texts(&facts.thumbprints),
+            create_date: *created,
+            tags: facts.tags.clone(),
+            keys: text(&facts.keys),
+            keys_url: text(&facts.keys_url),
+            authorities: text(&facts.authorities),
+            token_issuer: text(&facts.token_issuer),
+            token_review_server: review.as_ref().map(|review| review.server.as_ref().to_owned()),
+        })
+    }
+}
+
+impl Read for ListOpenIDConnectProviders {
+    async fn act(_: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+        let providers = view.state().oidc_providers(view.namespace.account);
+        let open_id_connect_provider_list = providers.map(|provider| provider.facts.arn.as_ref().to_owned()).collect();
+        Ok(ListOpenIDConnectProvidersOutput { open_id_connect_provider_list })
+    }
+}
+
+impl Read for ListOpenIDConnectProviderTags {
+    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+        let known = provider(&request.entity, view)?;
+        tags::listed(Action::ListOpenIDConnectProviderTags, &known.facts.arn, &known.facts.tags, &request, view)
+    }
+}

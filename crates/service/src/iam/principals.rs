@@ -1,0 +1,23 @@
+//! Principals of a policy that is about to be stored.
+
+use policy::{Malformed, Policy};
+
+use crate::pipeline::View;
+
+/// Finds a user or a role of the account that a policy names and that is not there, with its place. `apply` refuses
+/// such a policy too, but does not say which principal it is.
+pub(crate) fn missing_principal(text: &str, policy: &Policy, view: &View<'_>) -> Option<Malformed> {
+    let account = view.namespace.account.to_string();
+    let named = policy.principals_to_resolve().into_iter();
+    let mut own = named.filter(|arn| arn.split(':').nth(4) == Some(account.as_str()));
+    let missing = own.find(|arn| view.state().id_of_arn(arn).is_none())?;
+
+    let (before, _) = text.split_once(missing).unwrap_or_default();
+    let start_of_line = before.rsplit('\n').next().unwrap_or_default();
+    Some(Malformed {
+        what: format!("unsupported principal {missing:?}, which is not there"),
+        line: 1 + before.matches('\n').count(),
+        column: 1 + start_of_line.chars().count(),
+        is_principal: true,
+    })
+}

@@ -1,0 +1,269 @@
+//! Simulations of decisions. Everything is matched by its text, so the named principals and resources need not exist.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Instant;
+
+use policy::{ContextEntry, EntryKind, Kind, Policy, Simulation, Source};
+use state::{PolicyRef, State};
+use types::{ApiError, ErrorCode, IdentityKind, UniqueId, limits};
+
+use super::messages::{
+    ContextEntryInput, ContextKeysOutput, EvaluationResult, GetContextKeysForCustomPolicyInput,
+    GetContextKeysForPrincipalPolicyInput, MatchedStatement, Position, SimulateCustomPolicyInput, SimulatePolicyOutput,
+    SimulatePrincipalPolicyInput,
+};
+use super::pagination::{Listing, page};
+use super::validate::{
+    Entity, GivenPolicies, IdentityRequest, Page, Simulated, get_context_keys_for_custom_policy,
+    get_context_keys_for_principal_policy, read_simulated, simulate_custom_policy, simulate_principal_policy,
+};
+use crate::pipeline::authorize::{Action, Authorized};
+use crate::pipeline::macros::use_case;
+use crate::pipeline::{Read, View};
+
+/// AWS's name for a policy that came with the request.
+const GIVEN: &str = "IAM Policy";
+const GIVEN_BOUNDARY: &str = "IAM Permissions Boundary Policy";
+const GIVEN_OF_RESOURCE: &str = "Resource Policy";
+/// Steps of reading a policy, for each of its bytes.
+const STEPS_PER_BYTE_READ: u64 = 64;
+/// Steps of holding a statement against an action and a resource.
+const STEPS_PER_STATEMENT: u64 = 64;
+/// Bytes of XML around a matched statement, and around a missing condition key.
+const STATEMENT_MARKUP_BYTES: usize = 256;
+const KEY_MARKUP_BYTES: usize = 32;
+const TOO_LONG: &str = "The simulation takes too long: ask for fewer results at once, by MaxItems.";
+
+use_case! {
+    /// Tells what the policies in the request would decide.
+    SimulateCustomPolicy(SimulateCustomPolicyInput => IdentityRequest<Simulated>) -> SimulatePolicyOutput
+        = simulate_custom_policy;
+    /// Tells what the policies of a user, a group or a role would decide, with those in the request.
+    SimulatePrincipalPolicy(SimulatePrincipalPolicyInput => IdentityRequest<Simulated>) -> SimulatePolicyOutput
+        = simulate_principal_policy;
+    /// Names the condition keys that the policies in the request ask for.
+    GetContextKeysForCustomPolicy(GetContextKeysForCustomPolicyInput => IdentityRequest<GivenPolicies>)
+        -> ContextKeysOutput = get_context_keys_for_custom_policy;
+    /// Names the condition keys that the policies of a user, a group or a role ask for, and those in the request.
+    GetContextKeysForPrincipalPolicy(GetContextKeysForPrincipalPolicyInput => IdentityRequest<GivenPolicies>)
+        -> ContextKeysOutput = get_context_keys_for_principal_policy;
+}
+
+impl Read for GetContextKeysForCustomPolicy {
+    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+        let given = read(&request.policies, Kind::Identity, view).await?;
+        Ok(context_keys(given.iter()))
+    }
+}
+
+impl Read for GetContextKeysForPrincipalPolicy {
+    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+        let Entity::Source(arn) = &request.entity else { return Err(no_such_source("")) };
+        let sources = sources(source_of(arn, view)?, view.state());
+        let given = read(&request.policies, Kind::Identity, view).await?;
+        Ok(context_keys(sources.iter().map(|(_, _, policy)| policy).chain(&given)))
+    }
+}
+
+/// The condition keys of all policies. Their case does not count.
+fn context_keys<'p>(policies: impl Iterator<Item = &'p Arc<Policy>>) -> ContextKeysOutput {
+    let mut seen = BTreeSet::new();
+    let keys = policies.flat_map(|policy| policy.context_keys()).filter(|key| seen.insert(key.to_ascii_lowercase()));
+    ContextKeysOutput { context_key_names: keys.map(str::to_owned).collect() }
+}
+
+impl Read for SimulateCustomPolicy {
+    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+        let caller = request.caller_arn.as_deref();
+        let listing = Listing { action: Action::SimulateCustomPolicy, of: &[] };
+        simulate(&request, Vec::new(), None, caller, &listing, view).await
+    }
+}
+
+impl Read for SimulatePrincipalPolicy {
+    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+        let Entity::Source(arn) = &request.entity else { return Err(no_such_source("")) };
+        let id = source_of(arn, view)?;
+        let sources = sources(id, view.state());
+        let boundary = boundary(id, view.state());
+        // A group asks for nothing itself.
+        let caller = request.caller_arn.as_deref().or(Some(arn.as_str()).filter(|_| id.kind() != IdentityKind::Group));
+        let listing = Listing { action: Action::SimulatePrincipalPolicy, of: &[arn] };
+        simulate(&request, sources, boundary, caller, &listing, view).await
+    }
+}
+
+/// Reads the policies of a request, with a turn for others after each that is long.
+async fn read(
+    texts: impl IntoIterator<Item = &String>,
+    kind: Kind,
+    view: &View<'_>,
+) -> Result<Vec<Arc<Policy>>, ApiError> {
+    let mut policies = Vec::new();
+    for text in texts {
+        policies.push(Arc::new(read_simulated(text, kind)?));
+        view.work.steps.take(STEPS_PER_BYTE_READ * text.len() as u64);
+        view.work.pause().await?;
+    }
+    Ok(policies)
+}
+
+async fn simulate(
+    asked: &Simulated,
+    mut sources: Vec<Named>,
+    boundary: Option<Named>,
+    caller: Option<&str>,
+    listing: &Listing<'_>,
+    view: &View<'_>,
+) -> Result<SimulatePolicyOutput, ApiError> {
+    let given = read(&asked.policies, Kind::Identity, view).await?;
+    let given_boundary = read(&asked.boundary, Kind::Identity, view).await?;
+    let given_of_resource = read(&asked.resource_policy, Kind::Resource, view).await?;
+    let given = given.into_iter().enumerate();
+    sources.extend(given.map(|(at, policy)| (format!("PolicyInputList.{}", at + 1), GIVEN, policy)));
+    let boundary = match given_boundary.into_iter().next() {
+        Some(policy) => Some(("PermissionsBoundaryPolicyInputList.1".to_owned(), GIVEN_BOUNDARY, policy)),
+        None => boundary,
+    };
+    let resource_policy =
+        given_of_resource.first().map(|policy| Source { id: "ResourcePolicy", kind: GIVEN_OF_RESOURCE, policy });
+    let policies: Vec<Source<'_>> = sources.iter().map(source).collect();
+    let actions: Vec<&str> = asked.actions.iter().map(String::as_str).collect();
+    let resources: Vec<&str> = asked.resources.iter().map(String::as_str).collect();
+    let context = asked.entries.iter().map(entry).collect::<Result<Vec<_>, _>>()?;
+    let simulation = Simulation {
+        policies: &policies,
+        boundary: boundary.as_ref().map(source),
+        resource_policy,
+        resource_owner: asked.resource_owner.as_deref(),
+        caller,
+        actions: &actions,
+        resources: &resources,
+        context: &context,
+    };
+    let all = || (0..actions.len() * resources.len()).map(|number| (format!("{number:010}"), number));
+    let (numbers, _) = page(view, listing, &asked.page, all())?;
+    let first = numbers.first().copied().unwrap_or_default();
+    let results = policy::simulate_pairs(&simulation, first..first + numbers.len());
+    let steps =
+        STEPS_PER_STATEMENT * policies.iter().map(|source| source.policy.statements().len() as u64).sum::<u64>();
+    let (mut evaluation_results, mut bytes) = (Vec::new(), 0);
+    for result in results.map_err(|error| invalid(error.to_string()))? {
+        let size = encoded_size(&result);
+        bytes += size;
+        if bytes > limits::PAGE_BYTES && !evaluation_results.is_empty() {
+            break;
+        }
+        evaluation_results.push(described(&result));
+        view.work.steps.take(steps + size as u64);
+        view.work.pause().await?;
+        // Each may be about thousands of statements, and others wait for the thread.
+        tokio::task::yield_now().await;
+        if Instant::now() > view.deadline {
+            return Err(ApiError::new(ErrorCode::ServiceUnavailable, TOO_LONG));
+        }
+    }
+    let served = Page { limit: evaluation_results.len(), marker: asked.page.marker.clone() };
+    let (_, marker) = page(view, listing, &served, all())?;
+    Ok(SimulatePolicyOutput { evaluation_results, marker })
+}
+
+/// Estimates the size of a result in a response. Every result can list all statements and condition keys.
+fn encoded_size(result: &policy::EvaluationResult<'_>) -> usize {
+    let statements = result.matched.iter().map(|statement| STATEMENT_MARKUP_BYTES + statement.source_id.len());
+    let keys = result.missing_context_values.iter().map(|key| KEY_MARKUP_BYTES + key.len());
+    result.action.len() + result.resource.len() + statements.chain(keys).sum::<usize>()
+}
+
+/// A policy with its name and its kind.
+type Named = (String, &'static str, Arc<Policy>);
+
+fn source((id, kind, policy): &Named) -> Source<'_> {
+    Source { id, kind, policy }
+}
+
+/// The one whose policies are simulated.
+fn source_of(arn: &str, view: &View<'_>) -> Result<UniqueId, ApiError> {
+    let (account, state) = (view.namespace.account, view.state());
+    let group = || {
+        let name = arn.rsplit('/').next()?;
+        let group = state.group_named(account, &types::GroupName::parse(name).ok()?)?;
+        Some(group.id).filter(|_| group.arn() == arn)
+    };
+    let is_of_account = |id: &UniqueId| {
+        state.user(id).is_some_and(|user| user.account == account)
+            || state.role(id).is_some_and(|role| role.account == account)
+    };
+    let found = state.id_of_arn(arn).filter(is_of_account).or_else(group);
+    found.ok_or_else(|| no_such_source(arn))
+}
+
+pub(super) fn no_such_source(arn: &str) -> ApiError {
+    ApiError::new(ErrorCode::NoSuchEntity, format!("The source {arn} cannot be found."))
+}
+
+/// All policies of an identity: inline and attached ones, and those of the user's groups.
+fn sources(id: UniqueId, state: &State) -> Vec<Named> {
+    let groups = state.user(&id).map(|user| user.groups.as_slice()).unwrap_or_default();
+    let of = |id: &UniqueId| policies_of(*id, state);
+    [id].iter().chain(groups).flat_map(of).collect()
+}
+
+fn policies_of(id: UniqueId, state: &State) -> Vec<Named> {
+    let Some(permissions) = state.permissions(&id) else { return Vec::new() };
+    let (kind, name) = match id.kind() {
+        IdentityKind::User => ("user", state.user(&id).map(|user| user.name.as_str())),
+        IdentityKind::Group => ("group", state.group(&id).map(|group| group.name.as_str())),
+        IdentityKind::Role | IdentityKind::Policy => ("role", state.role(&id).map(|role| role.name.as_str())),
+    };
+    let name = name.unwrap_or_default();
+    let inline = permissions
+        .inline
+        .iter()
+        .map(move |policy| (format!("{kind}_{name}_{}", policy.name), kind, policy.document.parsed()));
+    inline.chain(permissions.attached.iter().filter_map(|policy| managed(*policy, state))).collect()
+}
+
+fn managed(policy: PolicyRef, state: &State) -> Option<Named> {
+    let kind = match policy {
+        PolicyRef::BuiltIn(_) => "aws-managed",
+        PolicyRef::Customer(_) => "user-managed",
+    };
+    state.managed_named(policy).map(|named| (named.name.to_owned(), kind, named.policy))
+}
+
+fn boundary(id: UniqueId, state: &State) -> Option<Named> {
+    let of_user = state.user(&id).and_then(|user| user.boundary);
+    let policy = of_user.or_else(|| state.role(&id).and_then(|role| role.boundary))?;
+    managed(policy, state)
+}
+
+fn entry(input: &ContextEntryInput) -> Result<ContextEntry, ApiError> {
+    let (Some(key), Some(kind)) = (&input.context_key_name, &input.context_key_type) else {
+        return Err(invalid("A context entry has a name and a type."));
+    };
+    let kind = EntryKind::parse(kind).ok_or_else(|| invalid("The type of a context entry is none."))?;
+    Ok(ContextEntry { key: key.clone(), kind, values: input.context_key_values.clone().unwrap_or_default() })
+}
+
+fn described(result: &policy::EvaluationResult<'_>) -> EvaluationResult {
+    let matched = result.matched.iter().map(|statement| MatchedStatement {
+        source_policy_id: statement.source_id.to_owned(),
+        source_policy_type: statement.source_kind.to_owned(),
+        start: Position { line: statement.span.start.line, column: statement.span.start.column },
+        end: Position { line: statement.span.end.line, column: statement.span.end.column },
+    });
+    EvaluationResult {
+        action: result.action.to_owned(),
+        resource: result.resource.to_owned(),
+        decision: result.decision.effect.eval_decision(),
+        matched_statements: matched.collect(),
+        missing_context_values: result.missing_context_values.clone(),
+        allowed_by_permissions_boundary: result.allowed_by_boundary,
+    }
+}
+
+fn invalid(message: impl Into<std::borrow::Cow<'static, str>>) -> ApiError {
+    ApiError::new(ErrorCode::InvalidInput, message)
+}

@@ -1,0 +1,98 @@
+//! Operations on things that the cluster never has. One use case answers them all, by their declarations.
+
+use api::{Absent, AbsentInput, NoneThere, Operation, Output, Value, Writer};
+use futures_util::future::BoxFuture;
+use types::{ApiError, ErrorCode, Namespace, Principal};
+
+use super::validate::{AbsentAsked, Entity, IdentityRequest, on_absent};
+use super::{role, user};
+use crate::pipeline::audit::OpenRecord;
+use crate::pipeline::authorize::{Action, Decision, Target, authorize};
+use crate::pipeline::{DynRead, DynUseCase, View};
+
+/// A request for such a thing, and once it has passed the door, the answer.
+pub(crate) struct OnAbsent {
+    absent: Absent,
+    pub(crate) input: AbsentInput,
+    request: Option<IdentityRequest<AbsentAsked>>,
+}
+
+impl OnAbsent {
+    pub(crate) fn new(absent: Absent) -> Self {
+        Self { absent, input: AbsentInput::default(), request: None }
+    }
+}
+
+impl DynUseCase for OnAbsent {
+    fn action(&self) -> Action {
+        Action::OnAbsent(self.absent.action)
+    }
+
+    fn parse(&mut self, namespace: &Namespace, record: &mut OpenRecord<'_>) -> Result<(), ApiError> {
+        let name = self.absent.action.split_once(':');
+        if let Some(operation) = name.and_then(|(service, name)| Operation::of_aws(service, name)) {
+            record.asked(operation, &mut self.input);
+        }
+        self.request = Some(on_absent(&self.absent, std::mem::take(&mut self.input), namespace)?);
+        Ok(())
+    }
+
+    fn target(&self) -> Result<&dyn Target, ApiError> {
+        let request = self.request.as_ref().ok_or(ErrorCode::InternalService)?;
+        Ok(request)
+    }
+
+    fn output(&self) -> Option<&dyn Output> {
+        Some(self)
+    }
+}
+
+impl DynRead for OnAbsent {
+    fn may_be_relaxed(&self) -> bool {
+        false
+    }
+
+    fn act<'a>(
+        &'a mut self,
+        view: &'a View<'_>,
+        trace: &'a mut Option<Decision>,
+    ) -> BoxFuture<'a, Result<(), ApiError>> {
+        Box::pin(async move {
+            let request = self.request.as_ref().ok_or(ErrorCode::InternalService)?;
+            let request = authorize(view, self.action(), request, trace)?;
+            match &request.entity {
+                Entity::User(name) => _ = user(view, name)?,
+                Entity::Role(name) => _ = role(view, name)?,
+                _ => {}
+            }
+            match self.absent.answer {
+                NoneThere::List { .. } => Ok(()),
+                NoneThere::NoSuchEntity { text, .. } => {
+                    let name = request.name.clone().unwrap_or_else(|| subject(&request.entity, view));
+                    Err(ApiError::new(ErrorCode::NoSuchEntity, text.replace("{}", &name)))
+                }
+                NoneThere::Unsupported(text) => Err(ApiError::new(ErrorCode::UnsupportedOperation, text)),
+            }
+        })
+    }
+}
+
+/// The name of the subject that lacks the only thing of a kind.
+fn subject(entity: &Entity, view: &View<'_>) -> String {
+    match (entity, &view.principal) {
+        (Entity::User(name), _) => name.to_string(),
+        (Entity::Caller, Principal::User(caller)) => caller.name.to_string(),
+        _ => view.namespace.account.to_string(),
+    }
+}
+
+impl Output for OnAbsent {
+    fn members(&self, to: &mut dyn Writer) {
+        if let NoneThere::List { name, has_pages } = self.absent.answer {
+            to.member(name, Value::List(&Vec::<String>::new()));
+            if has_pages {
+                to.member("IsTruncated", Value::Flag(false));
+            }
+        }
+    }
+}

@@ -1,0 +1,126 @@
+//! The objects of requests on identities.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use state::{CertificateName, Holder, State};
+use types::{AccountId, Principal, Tag};
+
+use super::policy_ref;
+use super::validate::{Entity, Facts, IdentityRequest};
+use crate::pipeline::View;
+use crate::pipeline::authorize::object::Object;
+use crate::pipeline::authorize::{Conditions, Target};
+
+impl<T: Facts> Target for IdentityRequest<T> {
+    fn resource(&self) -> Option<&str> {
+        self.shown()
+    }
+
+    fn object<'v>(&'v self, view: &'v View<'_>) -> Object<'v> {
+        object(&self.entity, view)
+    }
+
+    fn conditions<'v>(&'v self, keys: &mut Conditions<'_, 'v>, view: &'v View<'_>) {
+        keys.request_tags(self.tags());
+        if !self.tag_keys().is_empty() {
+            keys.set_many("aws:TagKeys", self.tag_keys().iter().map(|key| &**key));
+        }
+        keys.set_some("iam:PolicyARN", self.policy_arn().map(|arn| spelt(arn, view)));
+        match self.boundary() {
+            Some(boundary) => keys.set("iam:PermissionsBoundary", spelt(boundary, view)),
+            None => keys.set_some("iam:PermissionsBoundary", boundary_of(&self.entity, view)),
+        }
+    }
+}
+
+/// The ARN of a managed policy as it stands in the state, however the request spells it: names are found in every case.
+/// Of another account's nothing is known but what the request says.
+fn spelt<'v>(arn: &'v str, view: &View<'_>) -> Cow<'v, str> {
+    let known = policy_ref(view, arn).ok().and_then(|policy| view.state().policy_arn(policy));
+    known.map_or(Cow::Borrowed(arn), |known| Cow::Owned(known.as_ref().to_owned()))
+}
+
+/// The ARN of the boundary that a user or a role has.
+fn boundary_of(entity: &Entity, view: &View<'_>) -> Option<String> {
+    let (state, account) = (view.state(), view.namespace.account);
+    let boundary = match entity {
+        Entity::User(name) => state.user_named(account, name)?.boundary,
+        Entity::Role(name) => state.role_named(account, name)?.boundary,
+        _ => None,
+    };
+    Some(state.policy_arn(boundary?)?.as_ref().to_owned())
+}
+
+/// An identity that is not there goes by the ARN that it would have at the root of all paths.
+fn object<'v>(entity: &'v Entity, view: &'v View<'_>) -> Object<'v> {
+    let (state, account) = (view.state(), view.namespace.account);
+    let user = |user: &'v state::User| named(user.arn(), &user.tags);
+    match entity {
+        Entity::User(name) => {
+            state.user_named(account, name).map_or_else(|| missing(account, "user", name), |u| user(u))
+        }
+        Entity::Role(name) => match state.role_named(account, name) {
+            Some(role) => named(role.arn(), &role.tags),
+            None => missing(account, "role", name),
+        },
+        Entity::Group(name) => match state.group_named(account, name) {
+            Some(group) => named(group.arn(), &[]),
+            None => missing(account, "group", name),
+        },
+        Entity::Policy(arn) => match policy_ref(view, arn) {
+            Ok(state::PolicyRef::Customer(id)) => {
+                named(spelt(arn, view), state.managed_policy(&id).map_or(&[], |policy| &policy.tags))
+            }
+            Ok(state::PolicyRef::BuiltIn(_)) | Err(_) => named(spelt(arn, view), &[]),
+        },
+        Entity::Source(arn) | Entity::Absent(arn) => named(arn.as_str(), &[]),
+        Entity::MfaDevice(arn) => {
+            let found = state.mfa_device(arn).filter(|device| device.account == account);
+            named(arn.as_str(), found.map_or(&[], |device| &device.tags))
+        }
+        Entity::OidcProvider(arn) => {
+            let found = state.oidc_provider(arn).filter(|provider| provider.account == account);
+            named(arn.as_str(), found.map_or(&[], |provider| &provider.facts.tags))
+        }
+        Entity::Caller => match &view.principal {
+            Principal::User(caller) => state.user(&caller.id).map_or(Object::Any, |found| user(found)),
+            Principal::Root(_) | Principal::Session(_) | Principal::System => Object::Any,
+        },
+        Entity::HolderOf(key) => match state.access_key(key).map(|key| key.owner) {
+            Some(state::Owner::User(id)) => {
+                let found = state.user(&id).filter(|found| found.account == account);
+                found.map_or(Object::Any, |found| user(found))
+            }
+            Some(state::Owner::Root(_)) | None => Object::Any,
+        },
+        Entity::BoundTo(uri) => match bound_to(uri, state) {
+            Some(Holder::User(id)) => {
+                let found = state.user(id).filter(|found| found.account == account);
+                found.map_or(Object::Any, |found| user(found))
+            }
+            Some(Holder::Role { role, .. }) => {
+                let found = state.role(role).filter(|found| found.account == account);
+                found.map_or(Object::Any, |role| named(role.arn(), &role.tags))
+            }
+            Some(Holder::Root(_)) | None => Object::Any,
+        },
+        Entity::NewUser(..) | Entity::NewGroup(..) | Entity::NewRole(..) | Entity::NewPolicy(..) => {
+            entity.future_arn(account).map_or(Object::Any, |arn| named(arn, &[]))
+        }
+        Entity::Account => Object::Any,
+    }
+}
+
+/// The user, the role or root that a client certificate with that URI authenticates.
+fn bound_to<'v>(uri: &Arc<str>, state: &'v State) -> Option<&'v Holder> {
+    state.binding(&CertificateName::Uri(uri.clone())).map(|binding| &binding.holder)
+}
+
+fn named<'v>(arn: impl Into<Cow<'v, str>>, tags: &'v [Tag]) -> Object<'v> {
+    Object::Named { arn: arn.into(), tags }
+}
+
+fn missing<'v>(account: AccountId, kind: &str, name: impl std::fmt::Display) -> Object<'v> {
+    named(format!("arn:aws:iam::{account}:{kind}/{name}"), &[])
+}

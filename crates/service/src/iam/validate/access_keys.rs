@@ -1,0 +1,161 @@
+//! Access keys.
+
+use std::sync::Arc;
+
+use key_service::{Barrier, SealedKind};
+use types::{AccessKeyId, ApiError, Namespace, Plaintext};
+use zeroize::Zeroizing;
+
+use super::target::{Entity, IdentityRequest};
+use super::users::{take_user_or_caller, user_or_caller};
+use super::{Constraints, Page, take_page};
+use crate::iam::messages::{
+    CreateAccessKeyInput, DeleteAccessKeyInput, GetAccessKeyLastUsedInput, ListAccessKeysInput, UpdateAccessKeyInput,
+};
+use crate::pipeline::validate::Pattern;
+
+/// Characters of an access key's id in a request.
+pub(crate) const ID_CHARS: std::ops::RangeInclusive<usize> = 16..=128;
+pub(crate) const ID: Pattern =
+    Pattern { shown: r"[\w]+", matches: |text| text.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_') };
+/// The beginning of the ids of long-lived access keys.
+const PREFIX: &str = "AKIA";
+/// Characters behind it.
+const DRAWN_CHARS: usize = 16;
+/// Characters of a secret, of six bits each.
+const SECRET_CHARS: usize = 40;
+
+/// An access key that is to be.
+pub(crate) struct NewAccessKey {
+    pub(crate) id: AccessKeyId,
+    pub(crate) secret: Plaintext,
+}
+
+impl std::fmt::Debug for NewAccessKey {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(self.id.as_str())
+    }
+}
+
+/// An access key, and whether it is to be active.
+#[derive(Debug)]
+pub(crate) struct AccessKeyAsked {
+    pub(crate) id: String,
+    pub(crate) active: bool,
+}
+
+/// Parses CreateAccessKey.
+pub(crate) fn create_access_key(
+    input: CreateAccessKeyInput,
+    _: &Namespace,
+) -> Result<IdentityRequest<NewAccessKey>, ApiError> {
+    let mut constraints = Constraints::default();
+    let name = take_user_or_caller(&mut constraints, input.user_name);
+    constraints.finish()?;
+    Ok(IdentityRequest::new(user_or_caller(name)?, NewAccessKey::draw()?))
+}
+
+/// Parses ListAccessKeys.
+pub(crate) fn list_access_keys(input: ListAccessKeysInput, _: &Namespace) -> Result<IdentityRequest<Page>, ApiError> {
+    let mut constraints = Constraints::default();
+    let name = take_user_or_caller(&mut constraints, input.user_name);
+    let page = take_page(&mut constraints, input.max_items, input.marker);
+    constraints.finish()?;
+    Ok(IdentityRequest::new(user_or_caller(name)?, page))
+}
+
+/// Parses UpdateAccessKey.
+pub(crate) fn update_access_key(
+    input: UpdateAccessKeyInput,
+    _: &Namespace,
+) -> Result<IdentityRequest<AccessKeyAsked>, ApiError> {
+    let mut constraints = Constraints::default();
+    let name = take_user_or_caller(&mut constraints, input.user_name);
+    let id = take_id(&mut constraints, input.access_key_id);
+    if input.status.is_none() {
+        constraints.null("status");
+    }
+    // AWS's own third word, Expired, is not one that a key can be given.
+    let active = constraints.one_of("status", input.status.as_deref(), &[("Active", true), ("Inactive", false)]);
+    constraints.finish()?;
+    Ok(IdentityRequest::new(user_or_caller(name)?, AccessKeyAsked { id, active: active.unwrap_or(false) }))
+}
+
+/// Parses DeleteAccessKey.
+pub(crate) fn delete_access_key(
+    input: DeleteAccessKeyInput,
+    _: &Namespace,
+) -> Result<IdentityRequest<AccessKeyAsked>, ApiError> {
+    let mut constraints = Constraints::default();
+    let name = take_user_or_caller(&mut constraints, input.user_name);
+    let id = take_id(&mut constraints, input.access_key_id);
+    constraints.finish()?;
+    Ok(IdentityRequest::new(user_or_caller(name)?, AccessKeyAsked { id, active: false }))
+}
+
+/// Parses GetAccessKeyLastUsed.
+pub(crate) fn get_access_key_last_used(
+    input: GetAccessKeyLastUsedInput,
+    _: &Namespace,
+) -> Result<IdentityRequest<AccessKeyId>, ApiError> {
+    let mut constraints = Constraints::default();
+    let id = take_id(&mut constraints, input.access_key_id);
+    constraints.finish()?;
+    let id = AccessKeyId::parse(&id).ok_or_else(|| no_such_key(&id))?;
+    Ok(IdentityRequest::new(Entity::HolderOf(id.clone()), id))
+}
+
+/// The refusal for an access key that does not exist.
+pub(crate) fn no_such_key(id: &str) -> ApiError {
+    ApiError::new(types::ErrorCode::NoSuchEntity, format!("The Access Key with id {id} cannot be found."))
+}
+
+fn take_id(constraints: &mut Constraints, given: Option<String>) -> String {
+    let id = constraints.required("accessKeyId", given, ID_CHARS);
+    constraints.pattern("accessKeyId", &id, &ID);
+    id
+}
+
+impl NewAccessKey {
+    pub(crate) fn draw() -> Result<Self, ApiError> {
+        const BASE32: &[u8; 32] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
+        let drawn = key_service::random::<DRAWN_CHARS>();
+        let digits = drawn.into_iter().map(|byte| char::from(BASE32[usize::from(byte % 32)]));
+        let id = AccessKeyId::parse(&PREFIX.chars().chain(digits).collect::<String>());
+        Ok(Self { id: id.ok_or(types::ErrorCode::InternalService)?, secret: draw_secret() })
+    }
+
+    /// The secret half as the state has it.
+    pub(crate) fn seal(&self, barrier: &Barrier) -> Arc<[u8]> {
+        barrier.seal(SealedKind::AccessKeySecret, self.id.as_str().as_bytes(), self.secret.expose_secret()).into()
+    }
+}
+
+/// Each of the 64 characters is as likely as any other.
+pub(crate) fn draw_secret() -> Plaintext {
+    const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
+    let drawn = Zeroizing::new(key_service::random::<SECRET_CHARS>());
+    let secret: Zeroizing<Vec<u8>> =
+        Zeroizing::new(drawn.iter().map(|byte| ALPHABET[usize::from(byte % 64)]).collect());
+    Plaintext::copy_from(&secret)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn access_keys_have_the_form_of_aws_and_no_two_are_the_same() {
+        let (one, other) = (NewAccessKey::draw().unwrap(), NewAccessKey::draw().unwrap());
+        for key in [&one, &other] {
+            assert!(key.id.as_str().starts_with("AKIA") && key.id.as_str().len() == 20, "{key:?}");
+            let secret = key.secret.expose_secret();
+            assert!(
+                secret.len() == 40 && secret.iter().all(|byte| byte.is_ascii_alphanumeric() || b"+/".contains(byte))
+            );
+        }
+        assert_ne!(one.id, other.id);
+        assert_ne!(one.secret.expose_secret(), other.secret.expose_secret());
+        assert!(!format!("{one:?}").contains(str::from_utf8(one.secret.expose_secret()).unwrap()));
+    }
+}

@@ -1,0 +1,139 @@
+//! Questions about decisions.
+
+use types::{ApiError, ErrorCode, Namespace, Region, SecretArn, SecretName};
+
+use super::target::{Entity, IdentityRequest};
+use super::{ARN_CHARS, Constraints};
+use crate::iam::messages::{ContextEntryInput, ExplainDecisionInput};
+use crate::pipeline::authorize::Action;
+use crate::pipeline::resource_id::{KeyTarget, SecretTarget, alias_arn, target};
+use crate::secrets::new_arn;
+
+/// Characters of a name of an action, and of a resource. They are those of simulations.
+const ACTION_CHARS: std::ops::RangeInclusive<usize> = 3..=128;
+const RESOURCE_CHARS: std::ops::RangeInclusive<usize> = 1..=2_048;
+/// Keys of conditions, and values of one.
+const ENTRIES: usize = 200;
+const VALUES: usize = 200;
+/// The resource's policy has a say in the decision, and only its own account may know it.
+const OTHERS: &str = "The resource belongs to another account, which alone can explain decisions on it.";
+
+/// A request that nobody makes, and whose decision is to be explained.
+#[derive(Debug)]
+pub(crate) struct DecisionAsked {
+    pub(crate) action: Action,
+    /// The account and region in which the request would be made: the region is that of the resource's ARN, if it has
+    /// one.
+    pub(crate) namespace: Namespace,
+    pub(crate) object: AskedObject,
+    /// The resource as the request would name it.
+    pub(crate) given: Option<String>,
+    /// Condition keys that it would have, with their values.
+    pub(crate) entries: Vec<(String, Vec<String>)>,
+}
+
+/// The object that the request would act on.
+#[derive(Debug)]
+pub(crate) enum AskedObject {
+    /// Nothing in particular.
+    Any,
+    /// A secret.
+    Secret(SecretTarget),
+    /// A secret that is to be.
+    NewSecret(SecretArn),
+    /// A key.
+    Key(KeyTarget),
+    /// A role that would be assumed.
+    Role(String),
+    /// Something else that has an ARN.
+    Arn(String),
+}
+
+/// Parses ExplainDecision.
+pub(crate) fn explain_decision(
+    input: ExplainDecisionInput,
+    namespace: &Namespace,
+) -> Result<IdentityRequest<DecisionAsked>, ApiError> {
+    let mut constraints = Constraints::default();
+    let principal = constraints.required("principalArn", input.principal_arn, ARN_CHARS);
+    let name = constraints.required("actionName", input.action_name, ACTION_CHARS);
+    let resource = constraints.text("resource", input.resource, RESOURCE_CHARS);
+    let entries = take_entries(&mut constraints, input.context_entries.unwrap_or_default());
+    constraints.finish()?;
+
+    let action = Action::named(&name).ok_or_else(|| invalid(format!("There is no action {name}.")))?;
+    let given = resource.filter(|resource| resource != "*");
+    if given.is_some() && !has_resource(action) {
+        return Err(invalid(format!("{} is not done to a resource: leave it out.", action.name())));
+    }
+    if given.as_deref().and_then(account_of).is_some_and(|owner| owner != namespace.account.to_string()) {
+        return Err(invalid(OTHERS.to_owned()));
+    }
+    let namespace = Namespace {
+        region: given.as_deref().and_then(region_of).unwrap_or_else(|| namespace.region.clone()),
+        account: namespace.account,
+    };
+    let object = match &given {
+        None => AskedObject::Any,
+        Some(given) => object(action, given, &namespace)?,
+    };
+    Ok(IdentityRequest::new(Entity::Source(principal), DecisionAsked { action, namespace, object, given, entries }))
+}
+
+fn take_entries(constraints: &mut Constraints, given: Vec<ContextEntryInput>) -> Vec<(String, Vec<String>)> {
+    constraints.members("contextEntries", Some(given.len()), 0..=ENTRIES);
+    let mut entries = Vec::new();
+    for (position, entry) in given.into_iter().take(ENTRIES).enumerate() {
+        let member = format!("contextEntries.{}.member", position + 1);
+        let key = constraints.required(&format!("{member}.contextKeyName"), entry.context_key_name, 5..=256);
+        let values = entry.context_key_values.unwrap_or_default();
+        constraints.members(&format!("{member}.contextKeyValues"), Some(values.len()), 0..=VALUES);
+        entries.push((key, values));
+    }
+    entries
+}
+
+/// Returns whether requests for the action name something that policies can name too.
+fn has_resource(action: Action) -> bool {
+    let is_of_cluster = action.name().starts_with("conclave:") && !is_of_secrets(action);
+    !is_of_cluster && policy::has_resource(action.name())
+}
+
+/// Reads that may be older are decided on beside the read, on the same secret.
+fn is_of_secrets(action: Action) -> bool {
+    action.name().starts_with("secretsmanager:") || matches!(action, Action::LeaseRead | Action::StaleRead)
+}
+
+fn object(action: Action, given: &str, namespace: &Namespace) -> Result<AskedObject, ApiError> {
+    let is_arn = given.starts_with("arn:");
+    Ok(match action {
+        Action::CreateSecret if !is_arn => {
+            let name = SecretName::parse(given).map_err(|error| invalid(error.to_string()))?;
+            AskedObject::NewSecret(new_arn(namespace, &name))
+        }
+        Action::CreateAlias | Action::UpdateAlias | Action::DeleteAlias if !is_arn => {
+            AskedObject::Arn(alias_arn(namespace, given))
+        }
+        Action::CreateAlias | Action::UpdateAlias | Action::DeleteAlias => AskedObject::Arn(given.to_owned()),
+        _ if is_of_secrets(action) => AskedObject::Secret(target(given.to_owned(), namespace)?),
+        _ if action.name().starts_with("kms:") => AskedObject::Key(KeyTarget::parse(given.to_owned(), namespace)?),
+        Action::AssumeRole | Action::AssumeRoleWithWebIdentity | Action::TagSession | Action::SetSourceIdentity => {
+            AskedObject::Role(given.to_owned())
+        }
+        _ => AskedObject::Arn(given.to_owned()),
+    })
+}
+
+/// The account in an ARN.
+fn account_of(arn: &str) -> Option<&str> {
+    arn.strip_prefix("arn:")?.split(':').nth(3).filter(|account| !account.is_empty())
+}
+
+/// The region in an ARN.
+fn region_of(arn: &str) -> Option<Region> {
+    Region::parse(arn.strip_prefix("arn:")?.split(':').nth(2)?).ok()
+}
+
+fn invalid(message: String) -> ApiError {
+    ApiError::new(ErrorCode::InvalidInput, message)
+}

@@ -1,0 +1,26 @@
+//! Passwords of users.
+
+use types::ApiError;
+
+use super::Constraints;
+use super::target::{Entity, IdentityRequest};
+use super::users::{take_user_or_caller, user_or_caller};
+
+/// Parses a request on the password of a user, or of the caller if it names none.
+pub(crate) fn on_login_profile<T>(user_name: Option<String>, asked: T) -> Result<IdentityRequest<T>, ApiError> {
+    let mut constraints = Constraints::default();
+    let name = take_user_or_caller(&mut constraints, user_name);
+    constraints.finish()?;
+    let entity: Entity = user_or_caller(name)?;
+    Ok(IdentityRequest::new(entity, asked))
+}
+
+/// The members of a request that sets a password.
+#[derive(Default)]
+pub(crate) struct PasswordAsked {
+    /// The hash of the new password.
+    pub(crate) hash: Option<std::sync::Arc<[u8]>>,
+    pub(crate) must_change: Option<bool>,
+}
+
+impl super::condition_keys::Facts for PasswordAsked {}

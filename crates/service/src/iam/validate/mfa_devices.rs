@@ -1,0 +1,197 @@
+//! MFA devices.
+
+use std::fmt;
+use std::sync::Arc;
+
+use types::{ApiError, ErrorCode, Namespace, Plaintext, Tag};
+
+use super::target::{Entity, IdentityRequest};
+use super::users::{take_user, take_user_or_caller, user, user_or_caller};
+use super::{Constraints, Page, path, tags, take_name, take_page, take_path};
+use crate::iam::messages::{
+    CreateVirtualMFADeviceInput, DeactivateMFADeviceInput, DeleteVirtualMFADeviceInput, EnableMFADeviceInput,
+    ListMFADeviceTagsInput, ListMFADevicesInput, ListVirtualMFADevicesInput, ResyncMFADeviceInput, TagMFADeviceInput,
+    UntagMFADeviceInput,
+};
+use crate::sts::mfa::draw_seed;
+use crate::sts::validate::{SERIAL, SERIAL_CHARS, take_digits};
+
+/// Characters of the name of a device, so that its ARN fits.
+const NAME_CHARS: std::ops::RangeInclusive<usize> = 1..=128;
+
+/// A device that is to be.
+pub(crate) struct NewMfaDeviceAsked {
+    pub(crate) name: String,
+    pub(crate) serial: Arc<str>,
+    pub(crate) seed: Plaintext,
+    pub(crate) tags: Vec<Tag>,
+}
+
+impl fmt::Debug for NewMfaDeviceAsked {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("NewMfaDeviceAsked")
+    }
+}
+
+/// A device with two codes that it has shown one after the other.
+pub(crate) struct TwoCodes {
+    pub(crate) serial: Arc<str>,
+    pub(crate) first: u32,
+    pub(crate) second: u32,
+}
+
+impl fmt::Debug for TwoCodes {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("TwoCodes")
+    }
+}
+
+/// A device by its serial number.
+#[derive(Debug)]
+pub(crate) struct MfaDeviceAsked(pub(crate) Arc<str>);
+
+/// A page of the devices of the account.
+#[derive(Debug)]
+pub(crate) struct ListedMfaDevices {
+    pub(crate) page: Page,
+    /// Lists only devices that belong to a user, or only the others.
+    pub(crate) assigned: Option<bool>,
+}
+
+/// The refusal for a device that does not exist.
+pub(crate) fn no_such_device(serial: &str) -> ApiError {
+    ApiError::new(ErrorCode::NoSuchEntity, format!("MFA Device with serial number {serial} does not exist."))
+}
+
+/// Parses CreateVirtualMFADevice.
+pub(crate) fn create_virtual_mfa_device(
+    input: CreateVirtualMFADeviceInput,
+    namespace: &Namespace,
+) -> Result<IdentityRequest<NewMfaDeviceAsked>, ApiError> {
+    let mut constraints = Constraints::default();
+    take_path(&mut constraints, "path", input.path.as_ref());
+    let name = take_name(&mut constraints, "virtualMFADeviceName", input.virtual_mfa_device_name, NAME_CHARS);
+    let tags = tags::take(&mut constraints, Some(input.tags.unwrap_or_default()));
+    constraints.finish()?;
+    tags::check(&tags)?;
+    let serial = format!("arn:aws:iam::{}:mfa{}{name}", namespace.account, path(input.path.as_ref())?);
+    if !SERIAL_CHARS.contains(&serial.len()) {
+        return Err(ApiError::new(ErrorCode::InvalidInput, "Path and name of the device are too long."));
+    }
+    let asked = NewMfaDeviceAsked { name, serial: serial.as_str().into(), seed: draw_seed(), tags };
+    Ok(IdentityRequest::new(Entity::MfaDevice(serial), asked))
+}
+
+/// Parses DeleteVirtualMFADevice.
+pub(crate) fn delete_virtual_mfa_device(
+    input: DeleteVirtualMFADeviceInput,
+    _: &Namespace,
+) -> Result<IdentityRequest<MfaDeviceAsked>, ApiError> {
+    let mut constraints = Constraints::default();
+    let serial = take_serial(&mut constraints, input.serial_number);
+    constraints.finish()?;
+    Ok(IdentityRequest::new(Entity::MfaDevice(serial.clone()), MfaDeviceAsked(serial.into())))
+}
+
+/// Parses EnableMFADevice.
+pub(crate) fn enable_mfa_device(
+    input: EnableMFADeviceInput,
+    _: &Namespace,
+) -> Result<IdentityRequest<TwoCodes>, ApiError> {
+    two_codes(input.user_name, input.serial_number, input.authentication_code1, input.authentication_code2)
+}
+
+/// Parses ResyncMFADevice.
+pub(crate) fn resync_mfa_device(
+    input: ResyncMFADeviceInput,
+    _: &Namespace,
+) -> Result<IdentityRequest<TwoCodes>, ApiError> {
+    two_codes(input.user_name, input.serial_number, input.authentication_code1, input.authentication_code2)
+}
+
+fn two_codes(
+    name: Option<String>,
+    serial: Option<String>,
+    first: Option<Plaintext>,
+    second: Option<Plaintext>,
+) -> Result<IdentityRequest<TwoCodes>, ApiError> {
+    let mut constraints = Constraints::default();
+    let name = take_user(&mut constraints, name);
+    let serial = take_serial(&mut constraints, serial).into();
+    let first = take_digits(&mut constraints, "authenticationCode1", first.as_ref());
+    let second = take_digits(&mut constraints, "authenticationCode2", second.as_ref());
+    constraints.finish()?;
+    Ok(IdentityRequest::new(user(&name)?, TwoCodes { serial, first, second }))
+}
+
+/// Parses DeactivateMFADevice.
+pub(crate) fn deactivate_mfa_device(
+    input: DeactivateMFADeviceInput,
+    _: &Namespace,
+) -> Result<IdentityRequest<MfaDeviceAsked>, ApiError> {
+    let mut constraints = Constraints::default();
+    let name = take_user_or_caller(&mut constraints, input.user_name);
+    let serial = take_serial(&mut constraints, input.serial_number);
+    constraints.finish()?;
+    Ok(IdentityRequest::new(user_or_caller(name)?, MfaDeviceAsked(serial.into())))
+}
+
+/// Parses ListMFADevices.
+pub(crate) fn list_mfa_devices(input: ListMFADevicesInput, _: &Namespace) -> Result<IdentityRequest<Page>, ApiError> {
+    let mut constraints = Constraints::default();
+    let name = take_user_or_caller(&mut constraints, input.user_name);
+    let page = take_page(&mut constraints, input.max_items, input.marker);
+    constraints.finish()?;
+    Ok(IdentityRequest::new(user_or_caller(name)?, page))
+}
+
+/// Parses ListVirtualMFADevices.
+pub(crate) fn list_virtual_mfa_devices(
+    input: ListVirtualMFADevicesInput,
+    _: &Namespace,
+) -> Result<IdentityRequest<ListedMfaDevices>, ApiError> {
+    let mut constraints = Constraints::default();
+    let known = [("Assigned", Some(true)), ("Unassigned", Some(false)), ("Any", None)];
+    let assigned = constraints.one_of("assignmentStatus", input.assignment_status.as_deref(), &known);
+    let page = take_page(&mut constraints, input.max_items, input.marker);
+    constraints.finish()?;
+    Ok(IdentityRequest::new(Entity::Account, ListedMfaDevices { page, assigned: assigned.flatten() }))
+}
+
+/// Parses TagMFADevice.
+pub(crate) fn tag_mfa_device(input: TagMFADeviceInput, _: &Namespace) -> Result<IdentityRequest<Vec<Tag>>, ApiError> {
+    let request = about(input.serial_number, |constraints| tags::take(constraints, input.tags))?;
+    tags::check(&request)?;
+    Ok(request)
+}
+
+/// Parses UntagMFADevice.
+pub(crate) fn untag_mfa_device(
+    input: UntagMFADeviceInput,
+    _: &Namespace,
+) -> Result<IdentityRequest<Vec<Arc<str>>>, ApiError> {
+    about(input.serial_number, |constraints| tags::take_keys(constraints, input.tag_keys))
+}
+
+/// Parses ListMFADeviceTags.
+pub(crate) fn list_mfa_device_tags(
+    input: ListMFADeviceTagsInput,
+    _: &Namespace,
+) -> Result<IdentityRequest<Page>, ApiError> {
+    about(input.serial_number, |constraints| take_page(constraints, input.max_items, input.marker))
+}
+
+/// A request whose subject is a device.
+fn about<T>(serial: Option<String>, take: impl FnOnce(&mut Constraints) -> T) -> Result<IdentityRequest<T>, ApiError> {
+    let mut constraints = Constraints::default();
+    let serial = take_serial(&mut constraints, serial);
+    let asked = take(&mut constraints);
+    constraints.finish()?;
+    Ok(IdentityRequest::new(Entity::MfaDevice(serial), asked))
+}
+
+fn take_serial(constraints: &mut Constraints, given: Option<String>) -> String {
+    let serial = constraints.required("serialNumber", given, SERIAL_CHARS);
+    constraints.pattern("serialNumber", &serial, &SERIAL);
+    serial
+}

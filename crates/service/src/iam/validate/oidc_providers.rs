@@ -1,0 +1,291 @@
+//! Identity providers.
+
+use std::sync::Arc;
+
+use types::{ApiError, ErrorCode, Namespace, Plaintext, Tag, limits};
+
+use super::target::{Entity, IdentityRequest};
+use super::{Constraints, Page, tags, take_arn, take_page};
+use crate::iam::messages::{
+    AddClientIDToOpenIDConnectProviderInput, CreateOpenIDConnectProviderInput, DeleteOpenIDConnectProviderInput,
+    GetOpenIDConnectProviderInput, ListOpenIDConnectProviderTagsInput, ListOpenIDConnectProvidersInput,
+    RemoveClientIDFromOpenIDConnectProviderInput, TagOpenIDConnectProviderInput, UntagOpenIDConnectProviderInput,
+    UpdateOpenIDConnectProviderKeysInput, UpdateOpenIDConnectProviderThumbprintInput,
+    UpdateOpenIDConnectProviderTokenReviewInput,
+};
+use crate::sts::web_identity::Keys;
+
+/// Characters of an issuer, and of an audience.
+const URL_CHARS: std::ops::RangeInclusive<usize> = 1..=255;
+/// Hexadecimal digits of a SHA-1 digest.
+const THUMBPRINT_CHARS: std::ops::RangeInclusive<usize> = 40..=40;
+const SCHEME: &str = "https://";
+
+/// The source of a provider's keys.
+#[derive(Debug)]
+pub(crate) struct KeySource {
+    pub(crate) keys: Option<Arc<str>>,
+    pub(crate) keys_url: Option<Arc<str>>,
+    pub(crate) authorities: Option<Arc<str>>,
+}
+
+/// The API server that is to review the tokens of a provider.
+#[derive(Debug)]
+pub(crate) struct ApiServerAsked {
+    /// Without a slash at its end.
+    pub(crate) server: Arc<str>,
+    pub(crate) credential: Plaintext,
+    pub(crate) authorities: Option<Arc<str>>,
+}
+
+/// A provider that is to be.
+#[derive(Debug)]
+pub(crate) struct NewProviderAsked {
+    pub(crate) arn: Arc<str>,
+    pub(crate) url: Arc<str>,
+    pub(crate) token_issuer: Option<Arc<str>>,
+    pub(crate) client_ids: Vec<Arc<str>>,
+    pub(crate) thumbprints: Vec<Arc<str>>,
+    pub(crate) source: KeySource,
+    pub(crate) tags: Vec<Tag>,
+}
+
+/// An audience that comes or goes.
+#[derive(Debug)]
+pub(crate) struct ClientId(pub(crate) Arc<str>);
+
+/// All thumbprints that a provider is to have.
+#[derive(Debug)]
+pub(crate) struct Thumbprints(pub(crate) Vec<Arc<str>>);
+
+/// The refusal for a provider that does not exist.
+pub(crate) fn no_such_provider(arn: &str) -> ApiError {
+    ApiError::new(ErrorCode::NoSuchEntity, format!("OpenIDConnect Provider not found for arn {arn}"))
+}
+
+/// Parses CreateOpenIDConnectProvider.
+pub(crate) fn create_open_id_connect_provider(
+    input: CreateOpenIDConnectProviderInput,
+    namespace: &Namespace,
+) -> Result<IdentityRequest<NewProviderAsked>, ApiError> {
+    let mut constraints = Constraints::default();
+    let url = constraints.required("url", input.url, URL_CHARS);
+    let client_ids = input.client_id_list.unwrap_or_default();
+    constraints.members("clientIDList", Some(client_ids.len()), 0..=limits::CLIENT_IDS_PER_PROVIDER);
+    constraints.each("clientIDList", &client_ids, URL_CHARS, None);
+    let thumbprints = take_thumbprints(&mut constraints, input.thumbprint_list.unwrap_or_default());
+    let tags = tags::take(&mut constraints, Some(input.tags.unwrap_or_default()));
+    constraints.finish()?;
+    tags::check(&tags)?;
+    let issuer = url.strip_prefix(SCHEME).filter(|issuer| is_address(issuer)).ok_or_else(|| {
+        invalid("Invalid Open ID Connect Provider URL: it begins with https:// and has neither a query nor a fragment.")
+    })?;
+    if policy::is_reserved_issuer(issuer) {
+        return Err(invalid(
+            "The provider's condition keys would collide with built-in keys. Use a fully qualified host name.",
+        ));
+    }
+    let is_fit = |issuer: &String| issuer.len() <= *URL_CHARS.end() && is_url(issuer);
+    if !input.token_issuer.as_ref().is_none_or(is_fit) {
+        return Err(invalid("The issuer in the tokens begins with https:// and has at most 255 characters."));
+    }
+    let arn = format!("arn:aws:iam::{}:oidc-provider/{issuer}", namespace.account);
+    let mut unique: Vec<Arc<str>> = Vec::new();
+    for id in client_ids {
+        if unique.iter().all(|known| **known != *id) {
+            unique.push(id.into());
+        }
+    }
+    let asked = NewProviderAsked {
+        arn: arn.as_str().into(),
+        source: key_source(input.keys, input.keys_url, input.authorities)?,
+        // A provider has one form, whichever way it is made.
+        token_issuer: input.token_issuer.filter(|issuer| *issuer != url).map(Arc::from),
+        url: url.into(),
+        client_ids: unique,
+        thumbprints,
+        tags,
+    };
+    Ok(IdentityRequest::new(Entity::OidcProvider(arn), asked))
+}
+
+/// Parses GetOpenIDConnectProvider.
+pub(crate) fn get_open_id_connect_provider(
+    input: GetOpenIDConnectProviderInput,
+    _: &Namespace,
+) -> Result<IdentityRequest<()>, ApiError> {
+    about(input.open_id_connect_provider_arn, |_| ())
+}
+
+/// Parses DeleteOpenIDConnectProvider.
+pub(crate) fn delete_open_id_connect_provider(
+    input: DeleteOpenIDConnectProviderInput,
+    _: &Namespace,
+) -> Result<IdentityRequest<()>, ApiError> {
+    about(input.open_id_connect_provider_arn, |_| ())
+}
+
+/// Parses ListOpenIDConnectProviders.
+pub(crate) fn list_open_id_connect_providers(
+    _: ListOpenIDConnectProvidersInput,
+    _: &Namespace,
+) -> Result<IdentityRequest<()>, ApiError> {
+    Ok(IdentityRequest::new(Entity::Account, ()))
+}
+
+/// Parses AddClientIDToOpenIDConnectProvider.
+pub(crate) fn add_client_id_to_open_id_connect_provider(
+    input: AddClientIDToOpenIDConnectProviderInput,
+    _: &Namespace,
+) -> Result<IdentityRequest<ClientId>, ApiError> {
+    about(input.open_id_connect_provider_arn, |constraints| take_client_id(constraints, input.client_id))
+}
+
+/// Parses RemoveClientIDFromOpenIDConnectProvider.
+pub(crate) fn remove_client_id_from_open_id_connect_provider(
+    input: RemoveClientIDFromOpenIDConnectProviderInput,
+    _: &Namespace,
+) -> Result<IdentityRequest<ClientId>, ApiError> {
+    about(input.open_id_connect_provider_arn, |constraints| take_client_id(constraints, input.client_id))
+}
+
+/// Parses UpdateOpenIDConnectProviderThumbprint.
+pub(crate) fn update_open_id_connect_provider_thumbprint(
+    input: UpdateOpenIDConnectProviderThumbprintInput,
+    _: &Namespace,
+) -> Result<IdentityRequest<Thumbprints>, ApiError> {
+    about(input.open_id_connect_provider_arn, |constraints| {
+        if input.thumbprint_list.is_none() {
+            constraints.null("thumbprintList");
+        }
+        Thumbprints(take_thumbprints(constraints, input.thumbprint_list.unwrap_or_default()))
+    })
+}
+
+/// Parses UpdateOpenIDConnectProviderKeys.
+pub(crate) fn update_open_id_connect_provider_keys(
+    input: UpdateOpenIDConnectProviderKeysInput,
+    _: &Namespace,
+) -> Result<IdentityRequest<KeySource>, ApiError> {
+    let source = key_source(input.keys, input.keys_url, input.authorities);
+    let request = about(input.open_id_connect_provider_arn, |_| ())?;
+    Ok(IdentityRequest::new(request.entity, source?))
+}
+
+/// Parses UpdateOpenIDConnectProviderTokenReview.
+pub(crate) fn update_open_id_connect_provider_token_review(
+    input: UpdateOpenIDConnectProviderTokenReviewInput,
+    _: &Namespace,
+) -> Result<IdentityRequest<Option<ApiServerAsked>>, ApiError> {
+    let request = about(input.open_id_connect_provider_arn, |_| ())?;
+    let Some(server) = input.server else {
+        return match (input.server_credential, input.authorities) {
+            (None, None) => Ok(IdentityRequest::new(request.entity, None)),
+            _ => Err(invalid("A credential and authorities are for a server, and none is given.")),
+        };
+    };
+    if server.len() > *URL_CHARS.end() || !is_url(&server) {
+        return Err(invalid("The address of the API server begins with https:// and has at most 255 characters."));
+    }
+    let credential = input.server_credential.map(|given| Plaintext::copy_from(given.expose_secret().trim_ascii()));
+    let is_token = |token: &Plaintext| {
+        limits::IDENTITY_TOKEN_CHARS.contains(&token.len()) && token.expose_secret().iter().all(u8::is_ascii_graphic)
+    };
+    let credential = credential.filter(is_token).ok_or_else(|| {
+        invalid("The API server is asked with the token of a service account, in 4 to 20,000 characters.")
+    })?;
+    let asked = ApiServerAsked {
+        server: server.trim_end_matches('/').into(),
+        credential,
+        authorities: authorities(input.authorities)?,
+    };
+    Ok(IdentityRequest::new(request.entity, Some(asked)))
+}
+
+/// Parses TagOpenIDConnectProvider.
+pub(crate) fn tag_open_id_connect_provider(
+    input: TagOpenIDConnectProviderInput,
+    _: &Namespace,
+) -> Result<IdentityRequest<Vec<Tag>>, ApiError> {
+    let request = about(input.open_id_connect_provider_arn, |constraints| tags::take(constraints, input.tags))?;
+    tags::check(&request)?;
+    Ok(request)
+}
+
+/// Parses UntagOpenIDConnectProvider.
+pub(crate) fn untag_open_id_connect_provider(
+    input: UntagOpenIDConnectProviderInput,
+    _: &Namespace,
+) -> Result<IdentityRequest<Vec<Arc<str>>>, ApiError> {
+    about(input.open_id_connect_provider_arn, |constraints| tags::take_keys(constraints, input.tag_keys))
+}
+
+/// Parses ListOpenIDConnectProviderTags.
+pub(crate) fn list_open_id_connect_provider_tags(
+    input: ListOpenIDConnectProviderTagsInput,
+    _: &Namespace,
+) -> Result<IdentityRequest<Page>, ApiError> {
+    about(input.open_id_connect_provider_arn, |constraints| take_page(constraints, input.max_items, input.marker))
+}
+
+/// A request on a provider that has to be there.
+fn about<T>(arn: Option<String>, take: impl FnOnce(&mut Constraints) -> T) -> Result<IdentityRequest<T>, ApiError> {
+    let mut constraints = Constraints::default();
+    let arn = take_arn(&mut constraints, "openIDConnectProviderArn", arn);
+    let asked = take(&mut constraints);
+    constraints.finish()?;
+    Ok(IdentityRequest::new(Entity::OidcProvider(arn), asked))
+}
+
+fn take_client_id(constraints: &mut Constraints, given: Option<String>) -> ClientId {
+    ClientId(constraints.required("clientID", given, URL_CHARS).into())
+}
+
+fn take_thumbprints(constraints: &mut Constraints, given: Vec<String>) -> Vec<Arc<str>> {
+    constraints.members("thumbprintList", Some(given.len()), 0..=limits::THUMBPRINTS_PER_PROVIDER);
+    constraints.each("thumbprintList", &given, THUMBPRINT_CHARS, None);
+    given.into_iter().map(Arc::from).collect()
+}
+
+/// Reads the source of a provider's keys. A provider whose tokens could never be verified is refused.
+fn key_source(
+    keys: Option<String>,
+    keys_url: Option<String>,
+    authorities: Option<String>,
+) -> Result<KeySource, ApiError> {
+    if let Some(keys) = keys.as_deref().map(str::as_bytes) {
+        Keys::parse(keys).and_then(|_| Keys::ensure_public(keys)).map_err(invalid)?;
+    }
+    let is_fit = |url: &String| is_url(url) && url.len() <= *URL_CHARS.end();
+    if !keys_url.as_ref().is_none_or(is_fit) {
+        return Err(invalid("The address of the keys begins with https:// and has at most 255 characters."));
+    }
+    Ok(KeySource {
+        keys: keys.map(Arc::from),
+        keys_url: keys_url.map(Arc::from),
+        authorities: self::authorities(authorities)?,
+    })
+}
+
+fn authorities(given: Option<String>) -> Result<Option<Arc<str>>, ApiError> {
+    let is_pem =
+        |pem: &String| pem.len() <= limits::IDENTITY_DOCUMENT_BYTES && net::tls::client_config(pem, None).is_ok();
+    if !given.as_ref().is_none_or(is_pem) {
+        return Err(invalid("The certificate authorities are no PEM certificates, or too long."));
+    }
+    Ok(given.map(Arc::from))
+}
+
+fn is_url(text: &str) -> bool {
+    text.strip_prefix(SCHEME).is_some_and(is_address)
+}
+
+/// Returns whether the text is a host and a path, without characters that could be read in two ways.
+fn is_address(rest: &str) -> bool {
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~/:%[]".contains(&byte);
+    rest.bytes().all(is_plain) && rest.bytes().next().is_some_and(|byte| byte.is_ascii_alphanumeric() || byte == b'[')
+}
+
+fn invalid(text: &'static str) -> ApiError {
+    ApiError::new(ErrorCode::InvalidInput, text)
+}

@@ -1,0 +1,234 @@
+//! Simulations of policies, and the counts of an account.
+
+use policy::{Kind, Policy};
+use types::{ApiError, ErrorCode, Namespace};
+
+use super::target::{Entity, IdentityRequest};
+use super::{ARN_CHARS, Constraints, DOCUMENT, DOCUMENT_CHARS, Page, take_page};
+use crate::iam::messages::{
+    ContextEntryInput, GetAccountSummaryInput, GetContextKeysForCustomPolicyInput,
+    GetContextKeysForPrincipalPolicyInput, SimulateCustomPolicyInput, SimulatePrincipalPolicyInput,
+};
+
+/// Actions of one simulation, and the resources that each is held against. They are ours: AWS's model has no bound.
+const ACTIONS: usize = 1_000;
+const RESOURCES: usize = 1_000;
+/// Policies of one simulation. It is ours too.
+const POLICIES: usize = 100;
+/// Actions times resources of one simulation.
+const COMBINATIONS: usize = 10_000;
+/// Keys of conditions, and values of one.
+const ENTRIES: usize = 200;
+const VALUES: usize = 200;
+
+const NO_ORGANIZATIONS: &str = "Policies of AWS Organizations are not served.";
+const NO_EXCLUSION: &str = "No policy can be left out of a simulation.";
+const ONE_BOUNDARY: &str = "A permissions boundary is one policy.";
+const TOO_MANY: &str = "The simulation has more pairs of an action and a resource than one can have.";
+
+/// A simulation. Its policies are texts still: to read all that fit into a request takes many turns.
+#[derive(Debug)]
+pub(crate) struct Simulated {
+    /// The policies that the request brings along.
+    pub(crate) policies: Vec<String>,
+    pub(crate) boundary: Option<String>,
+    pub(crate) resource_policy: Option<String>,
+    pub(crate) resource_owner: Option<String>,
+    pub(crate) caller_arn: Option<String>,
+    pub(crate) actions: Vec<String>,
+    /// `*` where the request names none.
+    pub(crate) resources: Vec<String>,
+    pub(crate) entries: Vec<ContextEntryInput>,
+    pub(crate) page: Page,
+}
+
+/// Policies whose condition keys are asked for. They are texts still, as those of [`Simulated`].
+#[derive(Debug)]
+pub(crate) struct GivenPolicies {
+    pub(crate) policies: Vec<String>,
+}
+
+/// The members that both simulations have.
+struct Common {
+    policies: Option<Vec<String>>,
+    boundaries: Option<Vec<String>>,
+    actions: Option<Vec<String>>,
+    resources: Option<Vec<String>>,
+    resource_policy: Option<String>,
+    resource_owner: Option<String>,
+    caller_arn: Option<String>,
+    entries: Option<Vec<ContextEntryInput>>,
+    handling: Option<String>,
+    max_items: Option<i64>,
+    marker: Option<String>,
+}
+
+/// Parses SimulateCustomPolicy.
+pub(crate) fn simulate_custom_policy(
+    input: SimulateCustomPolicyInput,
+    _: &Namespace,
+) -> Result<IdentityRequest<Simulated>, ApiError> {
+    let mut constraints = Constraints::default();
+    if input.policy_input_list.is_none() {
+        constraints.null("policyInputList");
+    }
+    let has_organization = input.ordered_organization_policy_input_list.is_some_and(|list| !list.is_empty());
+    let simulated = Common {
+        policies: input.policy_input_list,
+        boundaries: input.permissions_boundary_policy_input_list,
+        actions: input.action_names,
+        resources: input.resource_arns,
+        resource_policy: input.resource_policy,
+        resource_owner: input.resource_owner,
+        caller_arn: input.caller_arn,
+        entries: input.context_entries,
+        handling: input.resource_handling_option,
+        max_items: input.max_items,
+        marker: input.marker,
+    }
+    .parse(constraints)?;
+    if has_organization {
+        return Err(invalid(NO_ORGANIZATIONS));
+    }
+    Ok(IdentityRequest::new(Entity::Account, simulated))
+}
+
+/// Parses SimulatePrincipalPolicy.
+pub(crate) fn simulate_principal_policy(
+    input: SimulatePrincipalPolicyInput,
+    _: &Namespace,
+) -> Result<IdentityRequest<Simulated>, ApiError> {
+    let mut constraints = Constraints::default();
+    let source = constraints.required("policySourceArn", input.policy_source_arn, ARN_CHARS);
+    let excludes = input.policy_exclusion_list.is_some_and(|list| !list.is_empty());
+    let simulated = Common {
+        policies: input.policy_input_list,
+        boundaries: input.permissions_boundary_policy_input_list,
+        actions: input.action_names,
+        resources: input.resource_arns,
+        resource_policy: input.resource_policy,
+        resource_owner: input.resource_owner,
+        caller_arn: input.caller_arn,
+        entries: input.context_entries,
+        handling: input.resource_handling_option,
+        max_items: input.max_items,
+        marker: input.marker,
+    }
+    .parse(constraints)?;
+    if excludes {
+        return Err(invalid(NO_EXCLUSION));
+    }
+    Ok(IdentityRequest::new(Entity::Source(source), simulated))
+}
+
+/// Parses GetContextKeysForCustomPolicy.
+pub(crate) fn get_context_keys_for_custom_policy(
+    input: GetContextKeysForCustomPolicyInput,
+    _: &Namespace,
+) -> Result<IdentityRequest<GivenPolicies>, ApiError> {
+    let mut constraints = Constraints::default();
+    if input.policy_input_list.is_none() {
+        constraints.null("policyInputList");
+    }
+    let given = take_given(&mut constraints, input.policy_input_list);
+    constraints.finish()?;
+    Ok(IdentityRequest::new(Entity::Account, given))
+}
+
+/// Parses GetContextKeysForPrincipalPolicy.
+pub(crate) fn get_context_keys_for_principal_policy(
+    input: GetContextKeysForPrincipalPolicyInput,
+    _: &Namespace,
+) -> Result<IdentityRequest<GivenPolicies>, ApiError> {
+    let mut constraints = Constraints::default();
+    let source = constraints.required("policySourceArn", input.policy_source_arn, ARN_CHARS);
+    let given = take_given(&mut constraints, input.policy_input_list);
+    constraints.finish()?;
+    Ok(IdentityRequest::new(Entity::Source(source), given))
+}
+
+fn take_given(constraints: &mut Constraints, given: Option<Vec<String>>) -> GivenPolicies {
+    let policies = given.unwrap_or_default();
+    take_policies(constraints, "policyInputList", &policies);
+    GivenPolicies { policies }
+}
+
+fn take_policies(constraints: &mut Constraints, member: &str, policies: &[String]) {
+    constraints.members(member, Some(policies.len()), 0..=POLICIES);
+    constraints.each(member, policies, DOCUMENT_CHARS, Some(&DOCUMENT));
+}
+
+/// Parses GetAccountSummary.
+pub(crate) fn get_account_summary(_: GetAccountSummaryInput, _: &Namespace) -> Result<IdentityRequest<()>, ApiError> {
+    Ok(IdentityRequest::new(Entity::Account, ()))
+}
+
+impl Common {
+    fn parse(self, mut constraints: Constraints) -> Result<Simulated, ApiError> {
+        let (policies, mut boundaries) = (self.policies.unwrap_or_default(), self.boundaries.unwrap_or_default());
+        for (member, list) in [("policyInputList", &policies), ("permissionsBoundaryPolicyInputList", &boundaries)] {
+            take_policies(&mut constraints, member, list);
+        }
+        match &self.actions {
+            Some(actions) => {
+                constraints.members("actionNames", Some(actions.len()), 0..=ACTIONS);
+                constraints.each("actionNames", actions, 3..=128, None);
+            }
+            None => constraints.null("actionNames"),
+        }
+        let resources = self.resources.filter(|list| !list.is_empty()).unwrap_or_else(|| vec!["*".to_owned()]);
+        constraints.members("resourceArns", Some(resources.len()), 0..=RESOURCES);
+        constraints.each("resourceArns", &resources, 1..=2_048, None);
+        if let Some(document) = &self.resource_policy {
+            constraints.text("resourcePolicy", Some(document.clone()), DOCUMENT_CHARS);
+            constraints.pattern("resourcePolicy", document, &DOCUMENT);
+        }
+        let resource_owner = constraints.text("resourceOwner", self.resource_owner, 1..=2_048);
+        let caller_arn = constraints.text("callerArn", self.caller_arn, 1..=2_048);
+        constraints.text("resourceHandlingOption", self.handling, 1..=64);
+        let entries = self.entries.unwrap_or_default();
+        constraints.members("contextEntries", Some(entries.len()), 0..=ENTRIES);
+        for (position, entry) in entries.iter().take(ENTRIES).enumerate() {
+            let member = format!("contextEntries.{}.member", position + 1);
+            constraints.text(&format!("{member}.contextKeyName"), entry.context_key_name.clone(), 5..=256);
+            let values = entry.context_key_values.as_ref().map(Vec::len);
+            constraints.members(&format!("{member}.contextKeyValues"), values, 0..=VALUES);
+        }
+        let page = take_page(&mut constraints, self.max_items, self.marker);
+        constraints.finish()?;
+
+        let actions = self.actions.unwrap_or_default();
+        if actions.len() * resources.len() > COMBINATIONS {
+            return Err(invalid(TOO_MANY));
+        }
+        if boundaries.len() > 1 {
+            return Err(invalid(ONE_BOUNDARY));
+        }
+        Ok(Simulated {
+            policies,
+            boundary: boundaries.pop(),
+            resource_policy: self.resource_policy,
+            resource_owner,
+            caller_arn,
+            actions,
+            resources,
+            entries,
+            page,
+        })
+    }
+}
+
+/// Reads a policy that is only looked at, and so has no bound of those that are kept.
+pub(crate) fn read_simulated(text: &str, kind: Kind) -> Result<Policy, ApiError> {
+    Policy::parse(text, kind).map_err(|malformed| {
+        let text = format!(
+            "Syntax errors in policy: {} (line {}, column {}).",
+            malformed.what, malformed.line, malformed.column
+        );
+        ApiError::new(ErrorCode::InvalidInput, text)
+    })
+}
+
+fn invalid(message: &'static str) -> ApiError {
+    ApiError::new(ErrorCode::InvalidInput, message)
+}

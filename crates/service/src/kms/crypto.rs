@@ -1,0 +1,228 @@
+//! Encryption and decryption with keys. Each operation is a read: the key belongs to a state that has passed the read
+//! barrier.
+
+use std::sync::Arc;
+
+use key_service::{BlobHeader, EncryptionContext, KeyMaterial, random_plaintext};
+use state::{EncryptionKey, KeyManager};
+use types::{ApiError, ErrorCode, Plaintext};
+
+use super::messages::{
+    DecryptInput, DecryptOutput, EncryptInput, EncryptOutput, GenerateDataKeyInput, GenerateDataKeyOutput,
+    GenerateDataKeyWithoutPlaintextInput, GenerateDataKeyWithoutPlaintextOutput, GenerateRandomInput,
+    GenerateRandomOutput, ReEncryptInput, ReEncryptOutput,
+};
+use super::targets::Source;
+use super::validate::{
+    self as shape, DecryptRequest, EncryptRequest, GenerateDataKeyRequest, GenerateRandomRequest, ReEncryptRequest,
+};
+use super::{SYMMETRIC_DEFAULT, arn_of, material_id, must_be_usable, usable};
+use crate::pipeline::authorize::{Action, Authorized, authorize};
+use crate::pipeline::macros::use_case;
+use crate::pipeline::resource_id::{KeyTarget, find};
+use crate::pipeline::{Read, UseCase, View};
+
+const NO_KEY_HERE: &str = "The ciphertext refers to a customer master key that does not exist, does not exist in this \
+                           region, or you are not allowed to access.";
+const OTHER_KEY: &str = "The key ID in the request does not identify a CMK that can perform this operation.";
+
+use_case! {
+    /// Encrypts a few bytes under a key.
+    Encrypt(EncryptInput => EncryptRequest) -> EncryptOutput = shape::encrypt;
+}
+
+impl Read for Encrypt {
+    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+        let key = usable(&request.key, Self::ACTION, view)?;
+        not_if_dry(request.dry_run)?;
+        let (_, material) = newest(key, view)?;
+        Ok(EncryptOutput {
+            ciphertext_blob: encrypt(&material, &request.context.canonical, &request.plaintext)?,
+            key_id: arn_of(key.id, &view.namespace),
+            encryption_algorithm: SYMMETRIC_DEFAULT,
+        })
+    }
+}
+
+use_case! {
+    /// Decrypts what a key has encrypted. The ciphertext names the key.
+    Decrypt(DecryptInput => DecryptRequest) -> DecryptOutput = shape::decrypt;
+}
+
+impl Read for Decrypt {
+    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+        let DecryptRequest { key, ciphertext, context, dry_run } = &*request;
+        let opened = decrypt(key.as_ref(), ciphertext, &context.canonical, Self::ACTION, view)?;
+        not_if_dry(*dry_run)?;
+        Ok(DecryptOutput {
+            key_id: arn_of(opened.key.id, &view.namespace),
+            plaintext: opened.plaintext,
+            encryption_algorithm: SYMMETRIC_DEFAULT,
+            key_material_id: material_id(opened.key.id, opened.material),
+        })
+    }
+}
+
+use_case! {
+    /// Decrypts a ciphertext and encrypts the plaintext under another key, or under the newest material of the same one.
+    ///
+    /// In policies it has two names, and both must be allowed: that of the source on the source's key.
+    ReEncrypt(ReEncryptInput => ReEncryptRequest) -> ReEncryptOutput = shape::re_encrypt, action = ReEncryptTo;
+}
+
+impl Read for ReEncrypt {
+    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+        // The two keys may be of two accounts.
+        let home = view.at_home();
+        let from = home.abroad(Action::ReEncryptFrom, &Source(&request)).unwrap_or(home);
+        authorize(&from, Action::ReEncryptFrom, &Source(&request), &mut None)?;
+        let source = request.source.as_ref();
+        let opened =
+            decrypt(source, &request.ciphertext, &request.source_context.canonical, Action::ReEncryptFrom, &from)?;
+        let to = usable(&request.destination, Self::ACTION, view)?;
+        not_if_dry(request.dry_run)?;
+        let (number, material) = newest(to, view)?;
+        Ok(ReEncryptOutput {
+            ciphertext_blob: encrypt(&material, &request.destination_context.canonical, &opened.plaintext)?,
+            source_key_id: arn_of(opened.key.id, &from.namespace),
+            key_id: arn_of(to.id, &view.namespace),
+            source_encryption_algorithm: SYMMETRIC_DEFAULT,
+            destination_encryption_algorithm: SYMMETRIC_DEFAULT,
+            source_key_material_id: material_id(opened.key.id, opened.material),
+            destination_key_material_id: material_id(to.id, number),
+        })
+    }
+}
+
+use_case! {
+    /// Makes a data key, and gives it in the clear and encrypted.
+    GenerateDataKey(GenerateDataKeyInput => GenerateDataKeyRequest) -> GenerateDataKeyOutput = shape::generate_data_key;
+}
+
+impl Read for GenerateDataKey {
+    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+        let made = data_key(&request, Self::ACTION, view)?;
+        Ok(GenerateDataKeyOutput {
+            ciphertext_blob: made.ciphertext,
+            plaintext: made.plaintext,
+            key_id: arn_of(made.key.id, &view.namespace),
+            key_material_id: material_id(made.key.id, made.material),
+        })
+    }
+}
+
+use_case! {
+    /// Makes a data key and gives it encrypted only.
+    GenerateDataKeyWithoutPlaintext(GenerateDataKeyWithoutPlaintextInput => GenerateDataKeyRequest)
+        -> GenerateDataKeyWithoutPlaintextOutput = shape::generate_data_key_without_plaintext;
+}
+
+impl Read for GenerateDataKeyWithoutPlaintext {
+    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+        let made = data_key(&request, Self::ACTION, view)?;
+        Ok(GenerateDataKeyWithoutPlaintextOutput {
+            ciphertext_blob: made.ciphertext,
+            key_id: arn_of(made.key.id, &view.namespace),
+            key_material_id: material_id(made.key.id, made.material),
+        })
+    }
+}
+
+use_case! {
+    /// Gives random bytes.
+    GenerateRandom(GenerateRandomInput => GenerateRandomRequest) -> GenerateRandomOutput
+        = |input, _| shape::generate_random(input);
+}
+
+impl Read for GenerateRandom {
+    async fn act(request: Authorized<'_, Self::Request>, _: &View<'_>) -> Result<Self::Output, ApiError> {
+        Ok(GenerateRandomOutput { plaintext: random_plaintext(request.bytes) })
+    }
+}
+
+/// The content of a ciphertext, and the key material that it was encrypted by.
+struct Decrypted<'a> {
+    key: &'a Arc<EncryptionKey>,
+    material: u32,
+    plaintext: Plaintext,
+}
+
+/// Decrypts a ciphertext under the key that it names. If the request gives a key, it must be the same one.
+///
+/// # Errors
+/// NotFound of the given key; AccessDenied when the ciphertext names one of the caller in another region; IncorrectKey;
+/// what [`must_be_usable`] answers; KeyUnavailable; InvalidCiphertext, without a word about which of key, context and
+/// bytes was wrong.
+fn decrypt<'a>(
+    given: Option<&KeyTarget>,
+    ciphertext: &[u8],
+    context: &EncryptionContext,
+    action: Action,
+    view: &'a View<'_>,
+) -> Result<Decrypted<'a>, ApiError> {
+    let given = given.map(|given| find(given, view)).transpose()?;
+    let header = BlobHeader::parse(ciphertext).map_err(|_| refused())?;
+    let named = view.state().encryption_key(&header.key);
+    // A data key that the service has wrapped under its own keys is no ciphertext of this API.
+    let is_here = |key: &&Arc<EncryptionKey>| {
+        key.account == header.account && key.is_found_in(&view.namespace) && key.manager == KeyManager::Customer
+    };
+    // A caller that owns the key in another region has perhaps asked in the wrong one. Other callers are told that
+    // there is no key.
+    let is_own =
+        |key: &&Arc<EncryptionKey>| key.account == header.account && Some(key.account) == view.principal.account();
+    let elsewhere = || match named.filter(is_own) {
+        Some(_) => ApiError::new(ErrorCode::AccessDenied, NO_KEY_HERE),
+        None => refused(),
+    };
+    let key = named.filter(is_here).ok_or_else(elsewhere)?;
+    if given.is_some_and(|given| given.id != key.id) {
+        return Err(ApiError::new(ErrorCode::IncorrectKey, OTHER_KEY));
+    }
+    must_be_usable(key, action, view)?;
+    if key.material_numbered(header.material).is_none() {
+        return Err(refused());
+    }
+    let material = view.vault.material(key, header.material).ok_or(ErrorCode::KeyUnavailable)?;
+    let plaintext = material.decrypt(context, ciphertext).map_err(|_| refused())?;
+    Ok(Decrypted { key, material: header.material, plaintext })
+}
+
+/// A data key.
+struct MadeDataKey<'a> {
+    key: &'a Arc<EncryptionKey>,
+    material: u32,
+    plaintext: Plaintext,
+    ciphertext: Vec<u8>,
+}
+
+fn data_key<'a>(
+    request: &GenerateDataKeyRequest,
+    action: Action,
+    view: &'a View<'_>,
+) -> Result<MadeDataKey<'a>, ApiError> {
+    let key = usable(&request.key, action, view)?;
+    not_if_dry(request.dry_run)?;
+    let (number, material) = newest(key, view)?;
+    let plaintext = random_plaintext(request.bytes);
+    let ciphertext = encrypt(&material, &request.context.canonical, &plaintext)?;
+    Ok(MadeDataKey { key, material: number, plaintext, ciphertext })
+}
+
+/// Encrypts what has a length that fits into a ciphertext, as the shapes see to.
+fn encrypt(material: &KeyMaterial, context: &EncryptionContext, plaintext: &Plaintext) -> Result<Vec<u8>, ApiError> {
+    material.encrypt(context, plaintext).map_err(|_| ErrorCode::InternalService.into())
+}
+
+fn newest(key: &EncryptionKey, view: &View<'_>) -> Result<(u32, Arc<KeyMaterial>), ApiError> {
+    view.vault.usable(key).ok_or(ErrorCode::KeyUnavailable.into())
+}
+
+/// Ends a dry run that would have worked.
+fn not_if_dry(dry_run: bool) -> Result<(), ApiError> {
+    if dry_run { Err(ErrorCode::DryRunOperation.into()) } else { Ok(()) }
+}
+
+fn refused() -> ApiError {
+    ErrorCode::InvalidCiphertext.into()
+}

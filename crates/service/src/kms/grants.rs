@@ -1,0 +1,233 @@
+//! Grants: permissions to use a key that stand beside its policy. They are kept here and judged where everything is.
+
+use std::collections::BTreeMap;
+use std::iter;
+use std::sync::Arc;
+
+use state::{Applied, Grant, GrantId, KeyChange, KeyRefusal, NewGrant};
+use types::{ApiError, ErrorCode, KeyId, limits};
+
+use super::list::page;
+use super::messages::{
+    CreateGrantInput, CreateGrantOutput, GrantConstraints, GrantListEntry, ListGrantsInput, ListGrantsOutput,
+    ListRetirableGrantsInput, RetireGrantInput, RevokeGrantInput,
+};
+use super::pagination::{self, Listing};
+use super::validate::{
+    self as shape, CreateGrantRequest, ListGrantsRequest, ListRetirableGrantsRequest, RetireGrantRequest, RetiredGrant,
+    RevokeGrantRequest, no_grant, no_such_token,
+};
+use super::{arn_of, change, refusal, refusal_of, usable};
+use crate::pipeline::authorize::Authorized;
+use crate::pipeline::macros::use_case;
+use crate::pipeline::resource_id::find;
+use crate::pipeline::{Plan, Read, UseCase, View, Write};
+
+use_case! {
+    /// Gives a principal a grant to use a key.
+    CreateGrant(CreateGrantInput => CreateGrantRequest) -> CreateGrantOutput = shape::create_grant;
+}
+
+impl Write for CreateGrant {
+    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        let key = usable(&request.key, Self::ACTION, view)?;
+        let terms = &request.terms;
+        [Some(&terms.grantee), terms.retiring.as_ref()]
+            .into_iter()
+            .flatten()
+            .try_for_each(|arn| must_be_there(arn, view))?;
+        not_if_dry(request.dry_run)?;
+        let grant =
+            NewGrant { id: GrantId(key_service::random()), terms: request.terms.clone(), keeps_principals: true };
+        Ok(change(key, KeyChange::Grant(grant)))
+    }
+
+    fn output(applied: Applied, _: &Self::Request, view: &View<'_>) -> Option<Self::Output> {
+        let Applied::Granted { key, grant } = applied else { return None };
+        Some(CreateGrantOutput { grant_token: pagination::grant_token(view, key, grant), grant_id: grant.to_string() })
+    }
+
+    fn refused_by_key(refusal: KeyRefusal, request: &Self::Request, view: &View<'_>) -> ApiError {
+        refusal_of(refusal, &request.key, Self::ACTION, view)
+    }
+}
+
+use_case! {
+    /// Lists the grants of a key, the oldest first.
+    ListGrants(ListGrantsInput => ListGrantsRequest) -> ListGrantsOutput = shape::list_grants;
+}
+
+impl Read for ListGrants {
+    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+        let key = find(&request.key, view)?;
+        let only = request.grant.as_ref().map(|grant| grant.as_ref().map_err(ApiError::clone)).transpose()?;
+        if let Some(id) = only {
+            view.state().grant(&key.id, id).ok_or_else(|| no_grant(id))?;
+        }
+        let grantee = request.grantee.as_deref();
+        let of = [
+            &key.id.0[..],
+            only.map_or(&[][..], |id| &id.0[..]),
+            grantee.unwrap_or_default().as_bytes(),
+            &[u8::from(request.of_service)],
+        ];
+        let open = |marker: &String| pagination::open_number(view, Listing::Grants, &of, marker);
+        let after = request.page.marker.as_ref().map(open).transpose()?;
+        let (state, is_behind) = (view.state(), |grant: &&Arc<Grant>| after.is_none_or(|after| grant.uid > after));
+        let grants: Box<dyn Iterator<Item = &Arc<Grant>> + Send> = match (only, grantee) {
+            _ if request.of_service => Box::new(iter::empty()),
+            (Some(id), grantee) => {
+                let has = move |grant: &&Arc<Grant>| grantee.is_none_or(|of| grant.terms.grantee.as_ref() == of);
+                Box::new(state.grant(&key.id, id).into_iter().filter(is_behind).filter(has))
+            }
+            (None, Some(grantee)) => Box::new(state.grants_of_grantee(&key.id, grantee, after)),
+            (None, None) => Box::new(state.grants_of(&key.id, after)),
+        };
+        let (grants, last) = described(page(grants, request.page.limit), view);
+        let next_marker = last.map(|grant| pagination::seal(view, Listing::Grants, &of, &grant.uid.to_le_bytes()));
+        Ok(ListGrantsOutput { grants, next_marker })
+    }
+}
+
+/// A page of grants as answers have them, and the last one of it if there are more behind. Grants with long contexts end
+/// it early.
+fn described<'a>(
+    (grants, last): (Vec<&'a Arc<Grant>>, Option<&'a Arc<Grant>>),
+    view: &View<'_>,
+) -> (Vec<GrantListEntry>, Option<&'a Arc<Grant>>) {
+    let mut entries: Vec<_> = grants.iter().map(|grant| entry(grant, view)).collect();
+    let fitting = api::fitting(&entries, limits::PAGE_BYTES);
+    let last = if fitting < entries.len() { fitting.checked_sub(1).map(|last| grants[last]) } else { last };
+    entries.truncate(fitting);
+    (entries, last)
+}
+
+use_case! {
+    /// Lists the grants of all keys of the account in the region that a principal may retire.
+    ListRetirableGrants(ListRetirableGrantsInput => ListRetirableGrantsRequest) -> ListGrantsOutput
+        = |input, _| shape::list_retirable_grants(input);
+}
+
+impl Read for ListRetirableGrants {
+    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+        let retiring = request.retiring.as_deref().unwrap_or_default();
+        let of = [retiring.as_bytes()];
+        let open = |marker: &String| pagination::open_number(view, Listing::RetirableGrants, &of, marker);
+        let after = request.page.marker.as_ref().map(open).transpose()?;
+        let grants = view.state().retirable_grants(&view.namespace, retiring, after);
+        let (grants, last) = described(page(grants, request.page.limit), view);
+        let next_marker =
+            last.map(|grant| pagination::seal(view, Listing::RetirableGrants, &of, &grant.uid.to_le_bytes()));
+        Ok(ListGrantsOutput { grants, next_marker })
+    }
+}
+
+use_case! {
+    /// Ends a grant.
+    RevokeGrant(RevokeGrantInput => RevokeGrantRequest) -> () = shape::revoke_grant;
+}
+
+impl Write for RevokeGrant {
+    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        let key = find(&request.key, view)?;
+        let grant = *request.grant.as_ref().map_err(ApiError::clone)?;
+        view.state().grant(&key.id, &grant).ok_or_else(|| no_grant(grant))?;
+        not_if_dry(request.dry_run)?;
+        Ok(change(key, KeyChange::Revoke(grant)))
+    }
+
+    fn output(applied: Applied, _: &Self::Request, _: &View<'_>) -> Option<Self::Output> {
+        matches!(applied, Applied::KeyChanged { .. }).then_some(())
+    }
+
+    fn refused_by_key(refusal: KeyRefusal, request: &Self::Request, view: &View<'_>) -> ApiError {
+        refusal_of(refusal, &request.key, Self::ACTION, view)
+    }
+}
+
+use_case! {
+    /// Ends a grant that is no longer needed.
+    RetireGrant(RetireGrantInput => RetireGrantRequest) -> () = shape::retire_grant;
+}
+
+impl Write for RetireGrant {
+    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        let (key, grant) = retired(request, view)?;
+        not_if_dry(request.dry_run)?;
+        let key = view.state().encryption_key(&key).ok_or_else(|| no_grant(grant))?;
+        Ok(change(key, KeyChange::Retire(grant)))
+    }
+
+    fn output(applied: Applied, _: &Self::Request, _: &View<'_>) -> Option<Self::Output> {
+        matches!(applied, Applied::KeyChanged { .. }).then_some(())
+    }
+
+    fn refused_by_key(what: KeyRefusal, request: &Self::Request, view: &View<'_>) -> ApiError {
+        match retired(request, view) {
+            Ok((key, _)) => refusal(what, key, Self::ACTION, view),
+            Err(error) => error,
+        }
+    }
+}
+
+/// The grant that a request to retire one names, if it is there.
+fn retired(request: &RetireGrantRequest, view: &View<'_>) -> Result<(KeyId, GrantId), ApiError> {
+    let (key, grant) = match &request.grant {
+        RetiredGrant::Token(token) => pagination::grant_of_token(view, token).ok_or_else(no_such_token)?,
+        RetiredGrant::Named { key, grant } => (find(key, view)?.id, *grant.as_ref().map_err(ApiError::clone)?),
+    };
+    view.state().grant(&key, &grant).ok_or_else(|| no_grant(grant))?;
+    Ok((key, grant))
+}
+
+/// The grant that a request to retire names, for the decision on that request.
+pub(crate) fn retired_grant<'a>(request: &RetireGrantRequest, view: &'a View<'_>) -> Option<&'a Arc<Grant>> {
+    let (key, grant) = retired(request, view).ok()?;
+    view.state().grant(&key, &grant)
+}
+
+/// Refuses a user or a role of the caller's account that is not there: a grant would be of no use to it, nor to one
+/// that gets the name later. Who there is in other accounts is not told.
+///
+/// # Errors
+/// InvalidArn, which AWS answers until it knows of a principal that is new.
+fn must_be_there(principal: &str, view: &View<'_>) -> Result<(), ApiError> {
+    let mut parts = principal.splitn(6, ':').skip(4);
+    let (account, name) = (parts.next().and_then(|account| account.parse().ok()), parts.next().unwrap_or_default());
+    let is_identity = ["user/", "role/", "assumed-role/"].iter().any(|kind| name.starts_with(kind));
+    if !is_identity || account != view.principal.account() || view.state().id_of_arn(principal).is_some() {
+        return Ok(());
+    }
+    Err(ApiError::new(ErrorCode::InvalidArn, format!("ARN does not refer to a valid principal: {principal}")))
+}
+
+/// Ends a dry run that would have worked.
+fn not_if_dry(dry_run: bool) -> Result<(), ApiError> {
+    if dry_run { Err(ErrorCode::DryRunOperation.into()) } else { Ok(()) }
+}
+
+fn entry(grant: &Grant, view: &View<'_>) -> GrantListEntry {
+    let (terms, namespace) = (&grant.terms, &view.namespace);
+    let principal = |arn: &Arc<str>| view.state().shown_principal(grant, arn).to_owned();
+    let issuer = grant.issuer.account().unwrap_or(namespace.account);
+    let texts = |pairs: &BTreeMap<Arc<str>, Arc<str>>| {
+        pairs.iter().map(|(key, value)| (key.as_ref().to_owned(), value.as_ref().to_owned())).collect()
+    };
+    let constraints = GrantConstraints {
+        encryption_context_subset: terms.constraints.subset.as_ref().map(texts),
+        encryption_context_equals: terms.constraints.equals.as_ref().map(texts),
+    };
+    let has_constraints =
+        constraints.encryption_context_subset.is_some() || constraints.encryption_context_equals.is_some();
+    GrantListEntry {
+        key_id: arn_of(grant.key, namespace),
+        grant_id: grant.id.to_string(),
+        name: terms.name.as_deref().map(str::to_owned),
+        creation_date: grant.created,
+        grantee_principal: principal(&terms.grantee),
+        retiring_principal: terms.retiring.as_ref().map(principal),
+        issuing_account: format!("arn:aws:iam::{issuer}:root"),
+        operations: terms.operations.iter().map(|operation| operation.name().to_owned()).collect(),
+        constraints: Some(constraints).filter(|_| has_constraints),
+    }
+}

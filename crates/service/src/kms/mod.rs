@@ -1,0 +1,156 @@
+//! The operations on keys. They check in AWS's order: existence, state, the rest.
+//!
+//! `apply` alone refuses changes of a key, since it knows the table of key states (`state/src/kms/lifecycle.rs`); this
+//! module puts the refusals into the words of the operation. The use of a key is refused here, on a state that has
+//! passed the read barrier. So no node uses a key after its disabling was acknowledged.
+
+mod aliases;
+mod crypto;
+mod grants;
+mod lifecycle;
+mod list;
+mod lockout;
+pub(crate) mod maintenance;
+pub(crate) mod messages;
+mod pagination;
+mod policies;
+mod rotation;
+pub(crate) mod shredding;
+mod tags;
+pub(crate) mod targets;
+pub(crate) mod validate;
+
+use std::sync::Arc;
+
+use state::{Applied, EncryptionKey, KeyChange, KeyManager, KeyRefusal, KeyState};
+use types::{AliasName, ApiError, ErrorCode, KeyId, Namespace};
+
+use crate::pipeline::authorize::Action;
+use crate::pipeline::resource_id::{KeyTarget, alias_arn, find, key_arn};
+use crate::pipeline::{Change, Plan, View};
+use targets::NamesKey;
+
+pub(crate) use aliases::{CreateAlias, DeleteAlias, ListAliases, UpdateAlias};
+pub(crate) use crypto::{
+    Decrypt, Encrypt, GenerateDataKey, GenerateDataKeyWithoutPlaintext, GenerateRandom, ReEncrypt,
+};
+pub(crate) use grants::{CreateGrant, ListGrants, ListRetirableGrants, RetireGrant, RevokeGrant, retired_grant};
+pub(crate) use lifecycle::{
+    CancelKeyDeletion, CreateKey, DescribeKey, DisableKey, EnableKey, ScheduleKeyDeletion, UpdateKeyDescription,
+};
+pub(crate) use list::{ListKeyPolicies, ListKeyRotations, ListKeys, ListResourceTags};
+pub(crate) use policies::{GetKeyPolicy, PutKeyPolicy};
+pub(crate) use rotation::{DisableKeyRotation, EnableKeyRotation, GetKeyRotationStatus, RotateKeyOnDemand};
+pub(crate) use tags::{TagKey, UntagKey};
+
+/// The key spec of all keys.
+const SYMMETRIC_DEFAULT: &str = "SYMMETRIC_DEFAULT";
+
+/// The key that a request names, if it may be used.
+///
+/// # Errors
+/// NotFound, Disabled, KmsInvalidState; AccessDenied for the service's own, which are used through it alone.
+fn usable<'a>(target: &KeyTarget, action: Action, view: &'a View<'_>) -> Result<&'a Arc<EncryptionKey>, ApiError> {
+    let key = find(target, view)?;
+    must_be_usable(key, action, view)?;
+    Ok(key)
+}
+
+/// As [`usable`], for a key that was found otherwise.
+fn must_be_usable(key: &EncryptionKey, action: Action, view: &View<'_>) -> Result<(), ApiError> {
+    if key.manager == KeyManager::Service {
+        return Err(of_the_service(key.id, action, view));
+    }
+    match key.state {
+        KeyState::Enabled => Ok(()),
+        KeyState::Disabled => Err(refusal(KeyRefusal::Disabled, key.id, action, view)),
+        KeyState::PendingDeletion { .. } => Err(refusal(KeyRefusal::PendingDeletion, key.id, action, view)),
+    }
+}
+
+/// The refusal of a change of a key, in AWS's words.
+fn refusal(refusal: KeyRefusal, key: KeyId, action: Action, view: &View<'_>) -> ApiError {
+    let arn = key_arn(&view.namespace, key);
+    match refusal {
+        KeyRefusal::Disabled => ApiError::new(ErrorCode::Disabled, format!("{arn} is disabled.")),
+        KeyRefusal::PendingDeletion => ApiError::new(ErrorCode::KmsInvalidState, format!("{arn} is pending deletion.")),
+        KeyRefusal::NotPendingDeletion => {
+            ApiError::new(ErrorCode::KmsInvalidState, format!("{arn} is not pending deletion."))
+        }
+        KeyRefusal::OfTheService => of_the_service(key, action, view),
+        KeyRefusal::AliasExists => ApiError::new(ErrorCode::AlreadyExists, "An alias with that name already exists"),
+        KeyRefusal::AliasReserved => {
+            ApiError::new(ErrorCode::InvalidAliasName, "Names that begin with alias/aws/ are reserved for AWS use.")
+        }
+        KeyRefusal::KeyQuota => limit("The account has as many keys in the region as it may have."),
+        KeyRefusal::AliasQuota => limit("The key has as many aliases as it may have."),
+        KeyRefusal::GrantQuota => limit("The key has as many grants as it may have."),
+        KeyRefusal::TagQuota => ApiError::new(ErrorCode::Tag, "Too many tags"),
+        KeyRefusal::PolicyTooLong => limit("The key policy is too long."),
+        KeyRefusal::OnDemandRotationQuota => limit("The key has been rotated on demand as often as it may be."),
+        KeyRefusal::MaterialQuota => limit("The key has as much key material as it may have."),
+        KeyRefusal::KeyringTooLong => ErrorCode::InternalService.into(),
+    }
+}
+
+/// The error for a refused change of the key that a request names.
+fn refusal_of(what: KeyRefusal, target: &KeyTarget, action: Action, view: &View<'_>) -> ApiError {
+    match find(target, view) {
+        Ok(key) => refusal(what, key.id, action, view),
+        Err(error) => error,
+    }
+}
+
+fn limit(message: &'static str) -> ApiError {
+    ApiError::new(ErrorCode::LimitExceeded, message)
+}
+
+/// No caller changes the service's own keys. They are used through the service alone.
+fn of_the_service(key: KeyId, action: Action, view: &View<'_>) -> ApiError {
+    let (principal, arn) = (&view.principal, key_arn(&view.namespace, key));
+    let action = action.name();
+    let message = format!(
+        "User: {principal} is not authorized to perform: {action} on resource: {arn} because no resource-based policy \
+         allows the {action} action"
+    );
+    ApiError::new(ErrorCode::AccessDenied, message)
+}
+
+/// The name of a material that answers give it: 64 hexadecimal digits.
+fn material_id(key: KeyId, number: u32) -> String {
+    use std::fmt::Write as _;
+    let mut id = String::with_capacity(64);
+    for byte in key.0 {
+        write!(id, "{byte:02x}").expect("a String takes every text");
+    }
+    write!(id, "{number:032x}").expect("a String takes every text");
+    id
+}
+
+/// The ARN of the key in the account and region of the request.
+fn arn_of(key: KeyId, namespace: &Namespace) -> String {
+    key_arn(namespace, key)
+}
+
+fn arn_of_alias(name: &AliasName, namespace: &Namespace) -> String {
+    alias_arn(namespace, name)
+}
+
+/// Proposes a change of a key.
+fn change<T>(key: &EncryptionKey, change: KeyChange) -> Plan<T> {
+    Plan::Propose(state::Command::ChangeKey(state::ChangeKey { key: key.id, change }))
+}
+
+impl<R: NamesKey> Change<R> for KeyChange {
+    fn plan<T: Default>(self, request: &R, view: &View<'_>) -> Result<Plan<T>, ApiError> {
+        Ok(change(find(request.key(), view)?, self))
+    }
+
+    fn matches(applied: &Applied) -> bool {
+        matches!(applied, Applied::KeyChanged { .. })
+    }
+
+    fn key_error(refusal: KeyRefusal, action: Action, request: &R, view: &View<'_>) -> ApiError {
+        refusal_of(refusal, request.key(), action, view)
+    }
+}

@@ -1,0 +1,144 @@
+//! Policies of keys. A policy is kept and given back as its text.
+
+use policy::Policy;
+use state::KeyChange;
+use types::{AccountId, ApiError, ErrorCode, Namespace};
+
+use super::messages::{GetKeyPolicyInput, GetKeyPolicyOutput, PutKeyPolicyInput};
+use super::validate::{self as shape, GetKeyPolicyRequest, PutKeyPolicyRequest};
+use super::{arn_of, change, lockout, refusal_of};
+use crate::iam::principals::missing_principal;
+use crate::pipeline::authorize::Authorized;
+use crate::pipeline::macros::use_case;
+use crate::pipeline::resource_id::find;
+use crate::pipeline::{Plan, Read, UseCase, View, Write};
+
+/// The name of every policy of a key.
+pub(super) const DEFAULT_NAME: &str = "default";
+
+use_case! {
+    /// Gives a key another policy.
+    PutKeyPolicy(PutKeyPolicyInput => PutKeyPolicyRequest) -> () = shape::put_key_policy;
+}
+
+impl Write for PutKeyPolicy {
+    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        let key = find(&request.key, view)?;
+        let read = request.policy.as_ref().map_err(ApiError::clone)?;
+        must_be_there(&read.policy, view)?;
+        if !request.bypass_lockout_check {
+            lockout::must_not_lock_out(&read.policy, &arn_of(key.id, &view.namespace), &view.principal)?;
+        }
+        if let Some(missing) = missing_principal(&read.text, &read.policy, view) {
+            return Err(shape::malformed(&missing));
+        }
+        Ok(change(key, KeyChange::Policy(read.text.clone())))
+    }
+
+    fn output(applied: state::Applied, _: &Self::Request, _: &View<'_>) -> Option<Self::Output> {
+        matches!(applied, state::Applied::KeyChanged { .. }).then_some(())
+    }
+
+    fn refused_by_key(refusal: state::KeyRefusal, request: &Self::Request, view: &View<'_>) -> ApiError {
+        refusal_of(refusal, &request.key, Self::ACTION, view)
+    }
+}
+
+/// Refuses a policy that names a user or a role that is gone, by its unique id.
+///
+/// # Errors
+/// MalformedPolicyDocument.
+pub(super) fn must_be_there(policy: &Policy, view: &View<'_>) -> Result<(), ApiError> {
+    let Some(id) = view.state().gone_principal(policy) else { return Ok(()) };
+    let text = format!("Policy contains a statement with one or more invalid principals. What is wrong: {id} is gone.");
+    Err(ApiError::new(ErrorCode::MalformedPolicyDocument, text))
+}
+
+use_case! {
+    /// Shows the policy of a key.
+    GetKeyPolicy(GetKeyPolicyInput => GetKeyPolicyRequest) -> GetKeyPolicyOutput = shape::get_key_policy;
+}
+
+impl Read for GetKeyPolicy {
+    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+        let key = find(&request.key, view)?;
+        if !request.is_default {
+            return Err(ApiError::new(ErrorCode::NotFound, "No such policy exists"));
+        }
+        let policy = match &key.policy {
+            Some(policy) => view.state().shown(key.account, policy).as_ref().to_owned(),
+            None => policy_of_the_service(&view.namespace),
+        };
+        Ok(GetKeyPolicyOutput { policy, policy_name: DEFAULT_NAME })
+    }
+}
+
+/// The policy of a key that is made without one. It allows the account, which can then allow its own principals.
+pub(super) fn default_policy(account: AccountId) -> String {
+    format!(
+        r#"{{
+  "Version" : "2012-10-17",
+  "Id" : "key-default-1",
+  "Statement" : [ {{
+    "Sid" : "Enable IAM User Permissions",
+    "Effect" : "Allow",
+    "Principal" : {{
+      "AWS" : "arn:aws:iam::{account}:root"
+    }},
+    "Action" : "kms:*",
+    "Resource" : "*"
+  }} ]
+}}"#
+    )
+}
+
+/// The policy of a key of the service, in the form that AWS gives such a key.
+fn policy_of_the_service(namespace: &Namespace) -> String {
+    let Namespace { account, region } = namespace;
+    format!(
+        r#"{{
+  "Version" : "2012-10-17",
+  "Id" : "auto-secretsmanager-2",
+  "Statement" : [ {{
+    "Sid" : "Allow access through AWS Secrets Manager for all principals in the account that are authorized to use AWS Secrets Manager",
+    "Effect" : "Allow",
+    "Principal" : {{
+      "AWS" : "*"
+    }},
+    "Action" : [ "kms:Encrypt", "kms:Decrypt", "kms:ReEncrypt*", "kms:CreateGrant", "kms:DescribeKey", "kms:GenerateDataKey*" ],
+    "Resource" : "*",
+    "Condition" : {{
+      "StringEquals" : {{
+        "kms:CallerAccount" : "{account}",
+        "kms:ViaService" : "secretsmanager.{region}.amazonaws.com"
+      }}
+    }}
+  }}, {{
+    "Sid" : "Allow direct access to key metadata to the account",
+    "Effect" : "Allow",
+    "Principal" : {{
+      "AWS" : "arn:aws:iam::{account}:root"
+    }},
+    "Action" : [ "kms:Describe*", "kms:Get*", "kms:List*" ],
+    "Resource" : "*"
+  }} ]
+}}"#
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use policy::Kind;
+    use types::Region;
+
+    use super::*;
+
+    #[test]
+    fn policies_that_nobody_wrote_are_of_the_grammar() {
+        let namespace =
+            Namespace { account: "123456789012".parse().unwrap(), region: Region::parse("us-east-1").unwrap() };
+        for text in [default_policy(namespace.account), policy_of_the_service(&namespace)] {
+            assert!(Policy::parse(&text, Kind::Resource).is_ok(), "{text}");
+        }
+    }
+}

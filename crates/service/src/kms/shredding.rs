@@ -1,0 +1,300 @@
+//! The remains of destroyed keys in the files of the members, and their removal.
+//!
+//! The end of a key takes its material out of the state. Logs and checkpoints from before have it still, sealed under a
+//! barrier term; they go by themselves when a barrier term is retired, and at once when the members are compacted.
+
+use std::collections::BTreeMap;
+
+use api::cluster::ShredStatusInput;
+use api::{Told, Value, answers};
+use consensus::{Holdings, Replica};
+use types::{ApiError, ErrorCode, KeyId, NodeId, Principal, Timestamp};
+
+use super::validate::key_id;
+use crate::admin::use_case::Administration;
+use crate::pipeline::authorize::Authorized;
+use crate::pipeline::caller::{Answer, Caller};
+use crate::pipeline::macros::{no_resource, use_case};
+use crate::service::Service;
+
+/// The remains of a key.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ShredStatus {
+    /// The key.
+    pub key: KeyId,
+    /// The fate of the key.
+    pub fate: KeyFate,
+    /// Every member, by id: what its files hold of the key, or why that is not known.
+    pub nodes: BTreeMap<NodeId, Result<KeyRemains, String>>,
+}
+
+/// The fate of a key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum KeyFate {
+    /// The key exists.
+    Present {
+        /// The end of its deletion window, while one is set.
+        deletion_date: Option<Timestamp>,
+    },
+    /// The key's material has left the state.
+    Destroyed {
+        /// Log time of the destruction.
+        at: Timestamp,
+        /// The last log index whose entry may have the material.
+        index: u64,
+    },
+}
+
+/// The files of one member that may have the material of a key.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct KeyRemains {
+    /// In a file of the log.
+    pub log: bool,
+    /// In the files of the checkpoints.
+    pub checkpoints: bool,
+    /// In a snapshot that is being received.
+    pub snapshot: bool,
+    /// In so many directories that were set aside.
+    pub set_aside: u32,
+}
+
+impl KeyRemains {
+    /// Returns whether nothing is left.
+    pub const fn is_none(&self) -> bool {
+        !self.log && !self.checkpoints && !self.snapshot && self.set_aside == 0
+    }
+}
+
+impl ShredStatus {
+    /// Log time of the key's destruction, and the last log index whose entry may have the material.
+    const fn destroyed(&self) -> Option<(Timestamp, u64)> {
+        match self.fate {
+            KeyFate::Destroyed { at, index } => Some((at, index)),
+            KeyFate::Present { .. } => None,
+        }
+    }
+
+    /// The end of the deletion window of a key that exists.
+    const fn deletion_date(&self) -> Option<Timestamp> {
+        match self.fate {
+            KeyFate::Present { deletion_date } => deletion_date,
+            KeyFate::Destroyed { .. } => None,
+        }
+    }
+
+    /// Returns whether no file of any member has the material; `None` if that depends on members that do not answer.
+    pub fn is_gone(&self) -> Option<bool> {
+        if matches!(self.fate, KeyFate::Present { .. }) {
+            return Some(false);
+        }
+        let told = self.nodes.values().filter_map(|node| node.as_ref().ok());
+        if told.clone().any(|remains| !remains.is_none()) {
+            return Some(false);
+        }
+        (told.count() == self.nodes.len()).then_some(true)
+    }
+}
+
+/// The files of one member, as an answer has them.
+struct NodeRemains<'a> {
+    id: NodeId,
+    result: &'a Result<KeyRemains, String>,
+}
+
+answers! {
+    ShredStatus: |status| {
+        "KeyId": status.key,
+        "DestroyedMs": status.destroyed().map(|(at, _)| at.as_millis()),
+        "DestroyedIndex": status.destroyed().map(|(_, index)| index),
+        "DeletionMs": status.deletion_date().map(Timestamp::as_millis),
+        "Gone": status.is_gone(),
+        "Nodes": status.nodes.iter().map(|(id, result)| NodeRemains { id: *id, result }).collect::<Vec<_>>(),
+    }
+    NodeRemains<'_>: |node| {
+        "Id": node.id,
+        "Remains": node.result.as_ref().map_or(Value::Absent, Told::told),
+        "Unknown": node.result.as_ref().err().map(String::as_str),
+    }
+    KeyRemains: |remains| {
+        "Log": remains.log,
+        "Checkpoints": remains.checkpoints,
+        "Snapshot": remains.snapshot,
+        "SetAside": remains.set_aside,
+    }
+}
+
+impl Service {
+    /// ShredStatus: one of two use cases, which have permissions of their own.
+    pub(crate) async fn shred_status(
+        &self,
+        caller: &Caller,
+        input: ShredStatusInput,
+    ) -> Result<Answer<ShredStatus>, ApiError> {
+        match input.compact {
+            Some(true) => self.administer::<CompactCluster>(caller, input).await,
+            Some(false) | None => self.administer::<DescribeShredding>(caller, input).await,
+        }
+    }
+}
+
+/// ShredStatus, parsed.
+#[derive(Debug)]
+pub(crate) struct ShredStatusRequest {
+    key: KeyId,
+}
+
+no_resource!(ShredStatusRequest);
+
+/// Takes the key, by its id or its ARN.
+fn parse(input: ShredStatusInput) -> Result<ShredStatusRequest, ApiError> {
+    let key = input.key_id.unwrap_or_default();
+    let id = key.rsplit_once(":key/").map_or(key.as_str(), |(_, id)| id);
+    let key = key_id(id).ok_or_else(|| ApiError::validation("The key must be named by its id or its ARN."))?;
+    Ok(ShredStatusRequest { key })
+}
+
+use_case! {
+    /// Shows the remains of a key.
+    ///
+    /// It answers NotFound for a key that is not known, also because so many were destroyed after it.
+    DescribeShredding(ShredStatusInput => ShredStatusRequest) -> ShredStatus = |input, _| parse(input);
+}
+
+impl Administration for DescribeShredding {
+    async fn perform(
+        request: Authorized<'_, ShredStatusRequest>,
+        service: &Service,
+        _: &Principal,
+    ) -> Result<ShredStatus, ApiError> {
+        status(service.replica(), request.key, &BTreeMap::new()).await
+    }
+}
+
+use_case! {
+    /// Compacts every member that can be reached, and shows what is left of a key then. Members that could not be compacted
+    /// say so in the status.
+    CompactCluster(ShredStatusInput => ShredStatusRequest) -> ShredStatus = |input, _| parse(input);
+}
+
+impl Administration for CompactCluster {
+    async fn perform(
+        request: Authorized<'_, ShredStatusRequest>,
+        service: &Service,
+        _: &Principal,
+    ) -> Result<ShredStatus, ApiError> {
+        let replica = service.replica();
+        fate(replica, request.key)?;
+        let compacted = replica.compact_all().await;
+        status(replica, request.key, &compacted).await
+    }
+}
+
+/// The fate of the key on this node's state. The caller's request has brought the state up to date.
+fn fate(replica: &Replica, key: KeyId) -> Result<KeyFate, ApiError> {
+    let published = replica.local_state();
+    let state = &published.state;
+    if let Some(present) = state.encryption_key(&key) {
+        return Ok(KeyFate::Present { deletion_date: present.deletion_date() });
+    }
+    let Some(destroyed) = state.destroyed_key(&key) else {
+        let message = format!("Key '{key}' does not exist, and is none of the keys that were destroyed last.");
+        return Err(ApiError::new(ErrorCode::NotFound, message));
+    };
+    Ok(KeyFate::Destroyed { at: destroyed.at, index: destroyed.index })
+}
+
+async fn status(
+    replica: &Replica,
+    key: KeyId,
+    compacted: &BTreeMap<NodeId, Result<(), String>>,
+) -> Result<ShredStatus, ApiError> {
+    let fate = fate(replica, key)?;
+    let mut nodes = BTreeMap::new();
+    for (id, said) in replica.holdings().await {
+        let remains = match (said, compacted.get(&id)) {
+            (Ok(said), _) if remains_of(fate, &said).is_none() => Ok(KeyRemains::default()),
+            (_, Some(Err(why))) => Err(why.clone()),
+            (said, _) => said.map(|said| remains_of(fate, &said)),
+        };
+        nodes.insert(id, remains);
+    }
+    Ok(ShredStatus { key, fate, nodes })
+}
+
+fn remains_of(fate: KeyFate, said: &Holdings) -> KeyRemains {
+    let KeyFate::Destroyed { index, .. } = fate else {
+        return KeyRemains { log: true, checkpoints: true, snapshot: said.is_receiving, set_aside: said.set_aside };
+    };
+    KeyRemains {
+        log: said.log_from <= index,
+        checkpoints: said.state_from < index,
+        snapshot: said.is_receiving,
+        set_aside: said.set_aside,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const DESTROYED: KeyFate = KeyFate::Destroyed { at: Timestamp::from_millis(5), index: 100 };
+
+    fn holdings(log_from: u64, state_from: u64) -> Holdings {
+        Holdings {
+            applied: 200,
+            log_from,
+            purged: log_from - 1,
+            state_from,
+            active_term: 1,
+            oldest_term: 1,
+            sealed_records: 0,
+            is_receiving: false,
+            set_aside: 0,
+        }
+    }
+
+    fn status(nodes: [Result<Holdings, String>; 2]) -> ShredStatus {
+        let told = nodes.map(|node| node.map(|node| remains_of(DESTROYED, &node)));
+        let nodes = (1..).map(NodeId).zip(told).collect();
+        ShredStatus { key: KeyId([1; 16]), fate: DESTROYED, nodes }
+    }
+
+    #[test]
+    fn a_key_is_gone_when_log_and_checkpoints_begin_behind_its_end() {
+        for (log_from, state_from, left) in [(101, 100, false), (100, 100, true), (101, 99, true), (1, 0, true)] {
+            let holdings = holdings(log_from, state_from);
+            assert_eq!(!remains_of(DESTROYED, &holdings).is_none(), left, "{log_from} {state_from}");
+            assert_eq!(!holdings.is_free_of(100), left, "{log_from} {state_from}");
+        }
+        let receiving = Holdings { is_receiving: true, ..holdings(101, 100) };
+        let aside = Holdings { set_aside: 1, ..holdings(101, 100) };
+        assert!(remains_of(DESTROYED, &receiving).snapshot && !receiving.is_free_of(100));
+        assert!(remains_of(DESTROYED, &aside).set_aside == 1 && !aside.is_free_of(100));
+        let present = KeyFate::Present { deletion_date: None };
+        assert!(!remains_of(present, &holdings(1_000, 1_000)).is_none());
+    }
+
+    #[test]
+    fn what_a_silent_member_has_is_not_known() {
+        let (free, holds, silent) = (Ok(holdings(101, 100)), Ok(holdings(50, 40)), Err("no answer".to_owned()));
+        assert_eq!(status([free.clone(), free.clone()]).is_gone(), Some(true));
+        assert_eq!(status([free.clone(), silent.clone()]).is_gone(), None);
+        assert_eq!(status([holds, silent]).is_gone(), Some(false));
+        let present = ShredStatus { fate: KeyFate::Present { deletion_date: None }, ..status([free.clone(), free]) };
+        assert_eq!(present.is_gone(), Some(false));
+    }
+
+    #[test]
+    fn a_key_is_named_by_id_or_arn() {
+        let named = |key: &str| {
+            let input = ShredStatusInput { key_id: Some(key.to_owned()), compact: None };
+            parse(input).map(|request| request.key)
+        };
+        let id = "0a1b2c3d-4e5f-4a6b-8c7d-9e0f1a2b3c4d";
+        let expected = named(id).unwrap();
+        assert_eq!(named(&format!("arn:aws:kms:us-east-1:123456789012:key/{id}")).unwrap(), expected);
+        for wrong in ["", "alias/app", "0a1b2c3d", &id[1..]] {
+            assert!(named(wrong).is_err(), "{wrong}");
+        }
+    }
+}

@@ -1,0 +1,293 @@
+//! The objects of requests for keys.
+//!
+//! Condition keys are those of AWS KMS that have a meaning here; those of grants and of policies' safety check come
+//! from the requests themselves.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+
+use key_service::BlobHeader;
+use types::{AccountId, KeyId};
+
+use super::retired_grant;
+use super::validate::{
+    AliasRequest, CreateGrantRequest, CreateKeyRequest, DecryptRequest, DeleteAliasRequest, EnableKeyRotationRequest,
+    EncryptRequest, GenerateDataKeyRequest, GenerateRandomRequest, GetKeyPolicyRequest, KeyRequest, ListAliasesRequest,
+    ListGrantsRequest, ListKeyPoliciesRequest, ListKeyRotationsRequest, ListKeysRequest, ListResourceTagsRequest,
+    ListRetirableGrantsRequest, PutKeyPolicyRequest, ReEncryptRequest, RetireGrantRequest, RetiredGrant,
+    RevokeGrantRequest, ScheduleKeyDeletionRequest, TagKeyRequest, UntagKeyRequest, UpdateKeyDescriptionRequest,
+};
+use crate::pipeline::View;
+use crate::pipeline::authorize::object::{KeyObject, Object};
+use crate::pipeline::authorize::{Conditions, Target};
+use crate::pipeline::macros::no_resource;
+use crate::pipeline::resource_id::{KeyTarget, alias_arn, key_arn};
+
+/// A request that acts on the key that it names.
+pub(crate) trait NamesKey {
+    fn key(&self) -> &KeyTarget;
+}
+
+/// Requests on the key that they name.
+macro_rules! on_their_key {
+    ($($request:ty $(: |$given:ident, $keys:ident| $conditions:expr)?;)+) => {
+        $(impl NamesKey for $request {
+            fn key(&self) -> &KeyTarget {
+                &self.key
+            }
+        }
+
+        impl Target for $request {
+            fn resource(&self) -> Option<&str> {
+                Some(&self.key.given)
+            }
+
+            fn object<'v>(&'v self, view: &'v View<'_>) -> Object<'v> {
+                Object::Key(KeyObject::of(&self.key, view))
+            }
+
+            fn owner(&self) -> Option<AccountId> {
+                Some(self.key.account)
+            }
+
+            $(fn conditions<'v>(&'v self, $keys: &mut Conditions<'_, 'v>, _: &'v View<'_>) {
+                let $given = self;
+                $conditions
+            })?
+        })+
+    };
+}
+
+on_their_key! {
+    KeyRequest;
+    GetKeyPolicyRequest;
+    ListGrantsRequest;
+    ListKeyPoliciesRequest;
+    ListKeyRotationsRequest;
+    ListResourceTagsRequest;
+    RevokeGrantRequest;
+    UpdateKeyDescriptionRequest;
+
+    EnableKeyRotationRequest: |request, keys| {
+        keys.set_some("kms:RotationPeriodInDays", request.period_days.map(|days| days.to_string()));
+    };
+
+    ScheduleKeyDeletionRequest: |request, keys| {
+        keys.set("kms:ScheduleKeyDeletionPendingWindowInDays", request.window_days.to_string());
+    };
+
+    TagKeyRequest: |request, keys| keys.request_tags(&request.tags);
+
+    UntagKeyRequest: |request, keys| keys.set_many("aws:TagKeys", request.keys.iter().map(|key| &**key));
+
+    PutKeyPolicyRequest: |request, keys| {
+        keys.flag("kms:BypassPolicyLockoutSafetyCheck", request.bypass_lockout_check);
+    };
+}
+
+impl Target for CreateGrantRequest {
+    fn resource(&self) -> Option<&str> {
+        Some(&self.key.given)
+    }
+
+    fn object<'v>(&'v self, view: &'v View<'_>) -> Object<'v> {
+        Object::Key(KeyObject { granting: Some(&self.terms), ..KeyObject::of(&self.key, view) })
+    }
+
+    fn owner(&self) -> Option<AccountId> {
+        Some(self.key.account)
+    }
+
+    fn conditions<'v>(&'v self, keys: &mut Conditions<'_, 'v>, _: &'v View<'_>) {
+        let terms = &self.terms;
+        keys.flag("kms:GrantIsForAWSResource", false);
+        keys.set_many("kms:GrantOperations", terms.operations.iter().map(|operation| operation.name()));
+        keys.set("kms:GranteePrincipal", &*terms.grantee);
+        keys.set_some("kms:RetiringPrincipal", terms.retiring.as_deref());
+        let kind = match (&terms.constraints.subset, &terms.constraints.equals) {
+            (Some(_), _) => Some("EncryptionContextSubset"),
+            (None, Some(_)) => Some("EncryptionContextEquals"),
+            (None, None) => None,
+        };
+        keys.set_some("kms:GrantConstraintType", kind);
+    }
+}
+
+/// Requests that use the key that they name, under an encryption context.
+macro_rules! with_their_key {
+    ($($request:ty),+) => {
+        $(impl Target for $request {
+            fn resource(&self) -> Option<&str> {
+                Some(&self.key.given)
+            }
+
+            fn object<'v>(&'v self, view: &'v View<'_>) -> Object<'v> {
+                Object::Key(KeyObject::of(&self.key, view).with_context(&self.context.pairs))
+            }
+
+            fn owner(&self) -> Option<AccountId> {
+                Some(self.key.account)
+            }
+
+        })+
+    };
+}
+
+with_their_key!(EncryptRequest, GenerateDataKeyRequest);
+
+impl Target for DecryptRequest {
+    fn resource(&self) -> Option<&str> {
+        self.key.as_ref().map(|key| key.given.as_str())
+    }
+
+    fn object<'v>(&'v self, view: &'v View<'_>) -> Object<'v> {
+        of_ciphertext(&self.ciphertext, self.key.as_ref(), &self.context.pairs, view)
+    }
+
+    fn owner(&self) -> Option<AccountId> {
+        owner_of_ciphertext(&self.ciphertext, self.key.as_ref())
+    }
+}
+
+impl Target for ReEncryptRequest {
+    fn resource(&self) -> Option<&str> {
+        Some(&self.destination.given)
+    }
+
+    /// Of ReEncryptTo; that of ReEncryptFrom is found with the key of the ciphertext.
+    fn object<'v>(&'v self, view: &'v View<'_>) -> Object<'v> {
+        Object::Key(KeyObject::of(&self.destination, view).with_context(&self.destination_context.pairs))
+    }
+
+    fn owner(&self) -> Option<AccountId> {
+        Some(self.destination.account)
+    }
+}
+
+/// The source of a ReEncrypt, for the decision about ReEncryptFrom.
+pub(crate) struct Source<'r>(pub(crate) &'r ReEncryptRequest);
+
+impl Target for Source<'_> {
+    fn resource(&self) -> Option<&str> {
+        self.0.source.as_ref().map(|key| key.given.as_str())
+    }
+
+    fn object<'v>(&'v self, view: &'v View<'_>) -> Object<'v> {
+        of_ciphertext(&self.0.ciphertext, self.0.source.as_ref(), &self.0.source_context.pairs, view)
+    }
+
+    fn owner(&self) -> Option<AccountId> {
+        owner_of_ciphertext(&self.0.ciphertext, self.0.source.as_ref())
+    }
+}
+
+/// The account of the key that a request names, or else that its ciphertext does.
+fn owner_of_ciphertext(ciphertext: &[u8], given: Option<&KeyTarget>) -> Option<AccountId> {
+    given.map(|key| key.account).or_else(|| BlobHeader::parse(ciphertext).ok().map(|header| header.account))
+}
+
+/// The key that a ciphertext names; that of the request where the ciphertext names none.
+fn of_ciphertext<'v>(
+    ciphertext: &[u8],
+    given: Option<&'v KeyTarget>,
+    context: &'v BTreeMap<String, String>,
+    view: &'v View<'_>,
+) -> Object<'v> {
+    let named = BlobHeader::parse(ciphertext).ok().and_then(|header| view.state().encryption_key(&header.key));
+    let here = named.filter(|key| key.is_found_in(&view.namespace));
+    match (here, given) {
+        (Some(key), _) => Object::Key(KeyObject::found(key, view).with_context(context)),
+        (None, Some(given)) => Object::Key(KeyObject::of(given, view).with_context(context)),
+        (None, None) => Object::Nothing,
+    }
+}
+
+impl Target for RetireGrantRequest {
+    fn resource(&self) -> Option<&str> {
+        match &self.grant {
+            RetiredGrant::Token(_) => None,
+            RetiredGrant::Named { key, .. } => Some(&key.given),
+        }
+    }
+
+    fn object<'v>(&'v self, view: &'v View<'_>) -> Object<'v> {
+        let named = match &self.grant {
+            RetiredGrant::Token(_) => None,
+            RetiredGrant::Named { key, .. } => Some(KeyObject::of(key, view)),
+        };
+        let found = retired_grant(self, view).and_then(|grant| {
+            Some(KeyObject { retired: Some(grant), ..KeyObject::found(view.state().encryption_key(&grant.key)?, view) })
+        });
+        found.or(named).map_or(Object::Nothing, Object::Key)
+    }
+
+    fn owner(&self) -> Option<AccountId> {
+        match &self.grant {
+            RetiredGrant::Token(_) => None,
+            RetiredGrant::Named { key, .. } => Some(key.account),
+        }
+    }
+}
+
+impl Target for AliasRequest {
+    fn resource(&self) -> Option<&str> {
+        Some(self.name.as_str())
+    }
+
+    /// The alias. The key that it is to name is decided on beside it.
+    fn object<'v>(&'v self, view: &'v View<'_>) -> Object<'v> {
+        Object::Named { arn: Cow::Owned(alias_arn(&view.namespace, &self.name)), tags: &[] }
+    }
+}
+
+impl Target for DeleteAliasRequest {
+    fn resource(&self) -> Option<&str> {
+        Some(self.name.as_str())
+    }
+
+    fn object<'v>(&'v self, view: &'v View<'_>) -> Object<'v> {
+        Object::Named { arn: Cow::Owned(alias_arn(&view.namespace, &self.name)), tags: &[] }
+    }
+}
+
+impl Target for CreateKeyRequest {
+    fn resource(&self) -> Option<&str> {
+        None
+    }
+
+    fn object<'v>(&'v self, _: &'v View<'_>) -> Object<'v> {
+        Object::Any
+    }
+
+    fn conditions<'v>(&'v self, keys: &mut Conditions<'_, 'v>, _: &'v View<'_>) {
+        keys.request_tags(&self.tags);
+        keys.set("kms:KeySpec", "SYMMETRIC_DEFAULT");
+        keys.set("kms:KeyUsage", "ENCRYPT_DECRYPT");
+        keys.set("kms:KeyOrigin", "AWS_KMS");
+        keys.flag("kms:MultiRegion", false);
+        keys.flag("kms:BypassPolicyLockoutSafetyCheck", self.bypass_lockout_check);
+    }
+}
+
+/// The key that a request makes, for the decision about its tags: policies allow people to tag keys, and not every kind
+/// of thing.
+pub(crate) struct NewKey<'r> {
+    pub(crate) request: &'r CreateKeyRequest,
+    pub(crate) id: KeyId,
+}
+
+impl Target for NewKey<'_> {
+    fn resource(&self) -> Option<&str> {
+        None
+    }
+
+    fn object<'v>(&'v self, view: &'v View<'_>) -> Object<'v> {
+        Object::Named { arn: Cow::Owned(key_arn(&view.namespace, self.id)), tags: &[] }
+    }
+
+    fn conditions<'v>(&'v self, keys: &mut Conditions<'_, 'v>, view: &'v View<'_>) {
+        self.request.conditions(keys, view);
+    }
+}
+
+no_resource!(GenerateRandomRequest, ListAliasesRequest, ListKeysRequest, ListRetirableGrantsRequest);

@@ -1,0 +1,98 @@
+//! The caller of a request, as its record shows it.
+
+use audit::{Actor, ActorKind, SessionIssuer};
+use types::{Principal, Timestamp};
+
+use crate::pipeline::authenticate::session::{Federation, Session};
+use crate::pipeline::caller::{Caller, Credential};
+
+/// Name of root in searches. It has no other.
+const ROOT: &str = "root";
+
+/// The caller with what it has proved. Without a principal nothing is proved, and the names are those that it gave.
+pub(super) fn actor(
+    caller: &Caller,
+    principal: Option<&Principal>,
+    session: Option<&Session>,
+    now: Timestamp,
+) -> Actor {
+    let access_key = match &caller.credential {
+        Credential::Signature(check) => Some(check.access_key_id()),
+        _ => session.map(|session| &session.access_key),
+    };
+    let mut actor = Actor::new(ActorKind::Unknown);
+    actor.access_key = access_key.map(|id| id.as_str().to_owned());
+    let source = session.and_then(|session| session.origin.as_ref()?.access_key.as_ref());
+    actor.source_access_key = source.map(|id| id.as_str().to_owned());
+    actor.certificate = caller.credential.certificate().map(str::to_owned);
+    actor.session = session.map(recorded);
+    match principal {
+        Some(principal) => proved(actor, principal, now),
+        None => actor,
+    }
+}
+
+/// A caller whose credentials prove that it is this principal.
+pub(super) fn proved(mut actor: Actor, principal: &Principal, now: Timestamp) -> Actor {
+    (actor.account, actor.arn) = (principal.account(), Some(principal.arn()));
+    match principal {
+        Principal::Root(account) => {
+            actor.kind = ActorKind::Root;
+            (actor.id, actor.name) = (Some(account.to_string()), Some(ROOT.to_owned()));
+        }
+        Principal::User(user) => {
+            actor.kind = ActorKind::User;
+            (actor.id, actor.name) = (Some(user.id.as_str().to_owned()), Some(user.name.as_str().to_owned()));
+        }
+        Principal::Session(role) => {
+            actor.kind = ActorKind::AssumedRole;
+            let name = role.session.as_str();
+            (actor.id, actor.name) = (Some(format!("{}:{name}", role.role.as_str())), Some(name.to_owned()));
+            // A certificate that is bound to a role begins a session with each request.
+            let new =
+                || audit::Session { began: now, has_mfa: false, issuer: None, source_identity: None, federation: None };
+            actor.session.get_or_insert_with(new).issuer = Some(SessionIssuer {
+                id: role.role.as_str().to_owned(),
+                arn: role.role_arn(),
+                account: role.account,
+                name: role.role_name.as_str().to_owned(),
+            });
+        }
+        Principal::System => actor.kind = ActorKind::Service,
+    }
+    actor
+}
+
+/// The subject of an identity provider's token, which asks for a session. It belongs to no account.
+pub(super) fn vouched(actor: Actor, federation: &Federation) -> Actor {
+    let Federation { provider, issuer, subject, audience } = federation;
+    Actor {
+        kind: ActorKind::WebIdentity,
+        account: None,
+        id: Some(format!("{issuer}:{audience}:{subject}")),
+        arn: Some(provider.as_ref().to_owned()),
+        name: Some(subject.as_ref().to_owned()),
+        session: None,
+        ..actor
+    }
+}
+
+/// The caller in the copy of a record that the owner of its object gets.
+pub(super) fn as_other_account(actor: &Actor) -> Actor {
+    Actor { account: actor.account, id: actor.id.clone(), ..Actor::new(ActorKind::OtherAccount) }
+}
+
+fn recorded(session: &Session) -> audit::Session {
+    let federation = session.federation.as_ref().map(|federation| audit::Federation {
+        provider: federation.provider.as_ref().to_owned(),
+        subject: federation.subject.as_ref().to_owned(),
+        audience: federation.audience.as_ref().to_owned(),
+    });
+    audit::Session {
+        began: session.begun,
+        has_mfa: session.mfa.is_some(),
+        issuer: None,
+        source_identity: session.source_identity.as_ref().map(|identity| identity.as_ref().to_owned()),
+        federation,
+    }
+}

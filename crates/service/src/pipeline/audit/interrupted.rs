@@ -1,0 +1,73 @@
+//! Requests that a crash cut off between their beginning and the record of their end.
+//!
+//! The beginning names the credential that the caller used, and what the caller asked for. The principal behind it and
+//! the secret are read from the state of the next start.
+
+use audit::{Actor, ActorKind, Failure, Record, Resource, Value};
+use state::{CertificateName, State};
+use types::{AccessKeyId, Namespace, Principal, Region};
+
+use super::recorder::Recording;
+use super::{SECRET, actor};
+use crate::pipeline::authorize::Action;
+use crate::pipeline::resource_id::secret_target;
+
+/// Code of a request whose end is not known.
+const UNKNOWN: &str = "OutcomeUnknown";
+const UNKNOWN_TEXT: &str = "The node or the disk of its audit trail failed before the end was recorded. The caller may \
+                            have the answer, and a change may have been made.";
+
+impl Recording {
+    /// Records the requests that this node had begun, and whose ends were not recorded.
+    pub(crate) fn end_unfinished(&self, state: &State) {
+        let Some(cluster) = state.cluster() else { return };
+        for mut record in self.trail.take_unfinished() {
+            if record.actor.kind == ActorKind::Unknown
+                && let Some(principal) = principal_of(&record.actor, state)
+            {
+                let actor = std::mem::replace(&mut record.actor, Actor::new(ActorKind::Unknown));
+                record.actor = actor::proved(actor, &principal, record.time);
+            }
+            record.account = record.actor.account.or(Some(cluster.account));
+            record.resources = secrets_of(&record, state);
+            record.failure = Some(Failure { code: UNKNOWN.to_owned(), message: UNKNOWN_TEXT.to_owned() });
+            drop(self.trail.add(record));
+        }
+    }
+}
+
+/// The principal of a credential that the caller named.
+fn principal_of(actor: &Actor, state: &State) -> Option<Principal> {
+    if let Some(id) = &actor.access_key {
+        let key = state.access_key(&AccessKeyId::parse(id)?)?;
+        return state.principal_of_key(key);
+    }
+    let uri = actor.certificate.as_deref()?;
+    state.principal_of_binding(state.binding(&CertificateName::Uri(uri.into()))?)
+}
+
+/// The secrets that a request named, or was to make.
+fn secrets_of(record: &Record, state: &State) -> Vec<Resource> {
+    let (Some(account), Ok(region)) = (record.account, Region::parse(&record.region)) else { return Vec::new() };
+    let namespace = Namespace { account, region };
+    let makes_secret = record.action == Action::CreateSecret.name();
+    let ids = record.parameters.iter().flat_map(|(name, value)| match (name.as_str(), value) {
+        ("secretId", id) => std::slice::from_ref(id),
+        ("name", name) if makes_secret => std::slice::from_ref(name),
+        ("secretIdList", Value::List(ids)) => ids.as_slice(),
+        _ => &[],
+    });
+    ids.filter_map(|id| secret(id, &namespace, state)).collect()
+}
+
+fn secret(id: &Value, namespace: &Namespace, state: &State) -> Option<Resource> {
+    let Value::Text(id) = id else { return None };
+    let target = secret_target(Some(id.clone()), namespace).ok()?;
+    let found = state.find(namespace, &target.id);
+    Some(Resource {
+        kind: SECRET.to_owned(),
+        arn: found.map_or_else(|| id.clone(), |secret| secret.arn.as_str().to_owned()),
+        name: found.map(|secret| secret.name.as_str().to_owned()),
+        account: Some(namespace.account),
+    })
+}

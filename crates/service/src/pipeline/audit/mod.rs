@@ -1,0 +1,681 @@
+//! The record of a request: one for each that came through the door, however it ended.
+//!
+//! ```text
+//! OpenRecord -> Recorder   lines of the log, and `counters` for metrics
+//!            -> Trail      the audit trail, whose records people find again
+//!                 |- actor            the caller
+//!                 |- request_fields   the request, without what is secret or not known to be harmless
+//!                 |- resources        the objects that the request names
+//!                 |- response_fields  the answer, likewise
+//!                 |- batch            each secret of a batch
+//!                 |- recorder         requests that never came to the door, and the cluster's own actions
+//!                 `- unauthenticated  floods of requests whose senders have proved nothing
+//! ```
+//!
+//! An answer that holds a secret, and every change, waits until the trail has its request on the disk. If that cannot
+//! be, no value leaves the node. A change is refused before it is made while the trail takes no records.
+//!
+//! A request that may need that is written down when it comes, while it waits for the cluster, and its answer waits for
+//! nothing more: the record of its end follows some milliseconds later. Only an answer that comes late waits for it.
+//! `unfinished` has the requests that a crash cut off. With `durable = "two-machines"` the beginning of a read need
+//! not be on the disk if another member holds it.
+
+mod actor;
+mod batch;
+mod counters;
+mod interrupted;
+mod recorder;
+mod request_fields;
+mod resources;
+mod response_fields;
+pub(crate) mod rotation_event;
+mod summaries;
+mod truncate;
+mod unauthenticated;
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use api::{Input, Operation, Output, RequestInput};
+use audit::{BEGINNING_TIME, Decided, Failure, Kind, Resource, Ticket, Unavailable, Value};
+use futures_util::FutureExt;
+use types::{ApiError, ErrorCode, KeyId, Principal, Region, limits};
+
+use super::authenticate::Proved;
+use super::authenticate::session::{Federation, Session};
+use super::authorize::{Action, Decision, Effect};
+use super::budget::Work;
+use super::caller::Caller;
+use super::request_id::new_uuid;
+use super::{View, deadline};
+use request_fields::Parameters;
+use response_fields::Answered;
+use rotation_event::RotationEvent;
+
+pub use counters::{Counts, Totals};
+pub use recorder::TurnedAway;
+pub(crate) use recorder::{DeletionEvent, Recording, keep};
+#[cfg(test)]
+pub(crate) use resources::{Subject, subject};
+
+/// The target of log events. Log filters name it, so it does not follow the module path.
+const LOG_TARGET: &str = "service::record";
+
+/// False in the build that `cargo xtask bench audit-cost` compares with.
+pub(crate) const IS_AUDITED: bool = !cfg!(feature = "unsafe-without-audit");
+/// Name of a denial in CloudTrail.
+const ACCESS_DENIED: &str = "AccessDenied";
+/// Type of secrets.
+const SECRET: &str = "AWS::SecretsManager::Secret";
+/// Code of a request whose caller has left.
+const ABANDONED: &str = "RequestAbandoned";
+const ABANDONED_TEXT: &str = "The caller left before the answer. A change may have been made.";
+
+/// Time that a record gets to become durable, also after a request that has used up its own time.
+const DURABLE_TIME: Duration = Duration::from_secs(2);
+const TOO_SLOW: &str = "the disk of its audit trail does not answer in time";
+
+/// Takes what the log says of requests.
+pub trait Recorder: Send + Sync {
+    /// Takes one record, once the request has ended.
+    fn record(&self, record: &Record<'_>);
+
+    /// Takes note of a request that a front has refused before it came to the door. `event` is as in [`Record`].
+    fn turned_away(&self, _event: (&'static str, &'static str), _: ErrorCode) {}
+
+    /// Takes note of an event of a rotation. A recorder that keeps no trail of rotations does nothing.
+    fn rotation(&self, _: &RotationEvent<'_>) {}
+}
+
+/// The end of a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Ending {
+    /// With an answer.
+    Answered,
+    /// With an error.
+    Refused(ErrorCode),
+    /// The caller went away before; a write may have been applied.
+    Abandoned,
+}
+
+impl fmt::Display for Ending {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Answered => "answered",
+            Self::Refused(code) => code.aws_name(),
+            Self::Abandoned => "abandoned",
+        })
+    }
+}
+
+/// A request that has ended, for the log. It holds no name and no value.
+#[derive(Clone, Debug)]
+pub struct Record<'a> {
+    /// The action, as policies name it.
+    pub action: Action,
+    /// Service and name of the operation, as the audit trail has them.
+    pub event: (&'static str, &'static str),
+    /// The caller; `None` if the caller could not be proved.
+    pub principal: Option<&'a Principal>,
+    /// The region that it was asked in.
+    pub region: &'a Region,
+    /// The id in the answer.
+    pub request_id: &'a str,
+    /// The decision; `None` if the request did not come so far.
+    pub decision: Option<&'a Decision>,
+    /// The members or keys that a change of the cluster concerns; `None` for all other requests.
+    pub subject: Option<&'a str>,
+    /// The end of the request.
+    pub ending: Ending,
+    /// From arrival to end.
+    pub duration: Duration,
+}
+
+/// Records a change of root, of administrators, of the cluster, or of something that only administrators change.
+/// `subject` names the identities and objects that it concerns, and no secret.
+///
+/// It is called once for each change, after it was made. The audit trail has the request itself.
+pub(crate) fn administration(action: Action, view: &View<'_>, subject: &str) {
+    administration_by(action, &view.principal, view.caller, subject);
+}
+
+/// Records the same as [`administration`], for a request that has given up its view.
+pub(crate) fn administration_by(action: Action, principal: &Principal, caller: &Caller, subject: &str) {
+    let (principal, request_id) = (principal.arn(), caller.request_id.as_str());
+    tracing::info!(target: LOG_TARGET, operation = action.name(), principal, subject, request_id, "administration");
+}
+
+/// Writes records to the log, at DEBUG, and at INFO those of administration whose outcome is not known.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct TracingRecorder;
+
+impl TracingRecorder {
+    /// Returns whether the request may have changed the cluster or its administrators while nobody waited for its
+    /// outcome. A caller that disconnects must not go unnoticed.
+    fn is_administration_in_doubt(record: &Record<'_>) -> bool {
+        let is_allowed = record.decision.is_some_and(|decision| decision.effect == Effect::Allow);
+        let is_unknown = matches!(record.ending, Ending::Abandoned | Ending::Refused(ErrorCode::OutcomeUnknown));
+        let changes_administrators = record.action.name().split_once(':').is_some_and(|(service, operation)| {
+            ["iam", "conclave"].contains(&service)
+                && !["Get", "List", "Describe", "Simulate"].iter().any(|read| operation.starts_with(read))
+        });
+        is_allowed && is_unknown && changes_administrators
+    }
+}
+
+impl Recorder for TracingRecorder {
+    fn record(&self, record: &Record<'_>) {
+        if Self::is_administration_in_doubt(record) {
+            tracing::info!(
+                target: LOG_TARGET,
+                operation = record.action.name(),
+                principal = record.principal.map(Principal::arn),
+                subject = record.subject,
+                request_id = record.request_id,
+                ending = %record.ending,
+                "administration"
+            );
+        }
+        tracing::debug!(
+            target: LOG_TARGET,
+            operation = record.action.name(),
+            principal = record.principal.map(Principal::arn),
+            region = record.region.as_str(),
+            request_id = record.request_id,
+            ending = %record.ending,
+            duration_us = u64::try_from(record.duration.as_micros()).unwrap_or(u64::MAX),
+            "request"
+        );
+    }
+
+    fn rotation(&self, event: &RotationEvent<'_>) {
+        tracing::info!(target: LOG_TARGET, event = event.kind.name(), secret = event.number, "rotation");
+    }
+}
+
+/// Inputs of which a record may show something.
+pub(crate) trait Shown: Send {
+    /// The operation that has the input.
+    fn operation() -> &'static Operation;
+
+    /// Gives the record what it may show.
+    fn show(&mut self, record: &mut OpenRecord<'_>);
+
+    /// Like [`Self::show`], for events that are named after their action.
+    fn show_parameters(&mut self, record: &mut OpenRecord<'_>) {
+        let operation = record.operation;
+        self.show(record);
+        record.operation = operation;
+    }
+}
+
+impl<I: RequestInput> Shown for I {
+    fn operation() -> &'static Operation {
+        &api::OPERATIONS[I::OPERATION]
+    }
+
+    fn show(&mut self, record: &mut OpenRecord<'_>) {
+        record.asked(I::operation(), self);
+    }
+}
+
+/// The record of a request under way. It is written when this is dropped, so that no request goes without one.
+pub(crate) struct OpenRecord<'a> {
+    recording: &'a Recording,
+    action: Action,
+    operation: Option<&'static Operation>,
+    /// The name of the event, if it differs from that of the action and there is no operation.
+    pub(crate) event_name: Option<&'static str>,
+    caller: &'a Caller,
+    pub(crate) principal: Option<Principal>,
+    /// Session that the caller has proved.
+    pub(crate) session: Option<Arc<Session>>,
+    /// Subject that an identity provider vouches for.
+    pub(crate) federation: Option<Federation>,
+    /// Request parameters that came from a web identity token.
+    pub(crate) token_parameters: Vec<(String, Value)>,
+    pub(crate) decision: Option<Decision>,
+    pub(crate) subject: Option<String>,
+    /// Objects of the request in addition to that of its decision.
+    pub(crate) resources: Vec<Resource>,
+    /// Facts about the request that are not parameters of an operation.
+    pub(crate) details: Vec<(String, Value)>,
+    /// The budget of the request.
+    pub(crate) work: Arc<Work>,
+    parameters: Parameters,
+    answered: Answered,
+    /// Secrets of a batch.
+    batch: Vec<batch::Asked>,
+    applied_index: Option<u64>,
+    /// The beginning of the request, which becomes the record of its end. The box keeps futures small.
+    begun: Option<Box<audit::Record>>,
+    /// Proof that the beginning will be durable, if the trail has taken it.
+    beginning: Option<Ticket>,
+    /// True for commands that must work in times of trouble. The log has a line of each.
+    may_go_without: bool,
+    is_written: bool,
+}
+
+impl<'a> OpenRecord<'a> {
+    pub(crate) fn new(recording: &'a Recording, action: Action, caller: &'a Caller) -> Self {
+        Self {
+            recording,
+            action,
+            operation: None,
+            event_name: None,
+            caller,
+            principal: None,
+            session: None,
+            federation: None,
+            token_parameters: Vec::new(),
+            decision: None,
+            subject: None,
+            resources: Vec::new(),
+            details: Vec::new(),
+            work: Work::until(deadline(caller)),
+            parameters: Parameters::default(),
+            answered: Answered::default(),
+            batch: Vec::new(),
+            applied_index: None,
+            begun: None,
+            beginning: None,
+            may_go_without: false,
+            is_written: false,
+        }
+    }
+
+    /// The record of a command of administration. It is answered even if the record cannot be written, because it may
+    /// be what mends that.
+    pub(crate) fn for_administration(mut self) -> Self {
+        self.may_go_without = true;
+        self
+    }
+
+    /// Names the operation, before its input is read. Several operations may have one action.
+    pub(crate) fn of_operation(mut self, operation: Option<&'static Operation>) -> Self {
+        self.operation = operation;
+        self
+    }
+
+    /// Keeps the members of the request that may be shown, before it is parsed.
+    pub(crate) fn asked(&mut self, operation: &'static Operation, input: &mut dyn Input) {
+        self.operation = Some(operation);
+        if IS_AUDITED {
+            self.parameters = Parameters::of(operation.request, input);
+        }
+    }
+
+    /// Tells whether the answer of a read may hold a secret. Reads that are not named here wait for the records of
+    /// their ends if they have one.
+    pub(crate) const fn may_give_secrets(&self) -> bool {
+        matches!(
+            self.action,
+            Action::GetSecretValue
+                | Action::BatchGetSecretValue
+                | Action::Decrypt
+                | Action::GenerateDataKey
+                | Action::GenerateRandom
+                | Action::GetRandomPassword
+        )
+    }
+
+    /// Writes down that the request has come. The trail syncs it when the next reads wait for the quorum. `claimed` is
+    /// the principal that the token of a session names.
+    pub(crate) fn begin(&mut self, claimed: Option<Proved>) {
+        let mut record = self.bare();
+        let (principal, session) = claimed.map(|claimed| (claimed.principal, claimed.session)).unzip();
+        record.actor = actor::actor(self.caller, principal.as_ref(), session.flatten().as_deref(), record.time);
+        self.parameters.show(&mut record, true);
+        self.beginning = self.recording.trail.begin(&record);
+        self.begun = Some(record);
+    }
+
+    /// Tells whether [`Self::begin`] was called. The record has the members of the request then.
+    pub(crate) const fn has_begun(&self) -> bool {
+        self.begun.is_some()
+    }
+
+    /// The facts that the beginning and the end of a request have in common.
+    fn bare(&self) -> Box<audit::Record> {
+        let (service, name) = self.event();
+        let mut record = Box::new(audit::Record::new(self.recording.now(), Kind::Call, [service, ":", name].concat()));
+        record.read_only = is_read_only(name);
+        record.region = self.recording.region_of(service, &self.caller.region);
+        record.request_id.clone_from(&self.caller.request_id);
+        record.address = self.caller.peer.map(|address| address.to_canonical());
+        record
+    }
+
+    /// Has the trail sync the beginning of a change, which waits for no read index, while the cluster agrees.
+    pub(crate) async fn hasten(&self) {
+        if self.beginning.is_some() {
+            // Requests that have arrived together share a sync.
+            tokio::task::yield_now().await;
+            self.recording.trail.hasten();
+        }
+    }
+
+    /// Keeps the parts of the answer that may be shown.
+    pub(crate) fn answered(&mut self, output: &dyn Output, applied_index: u64) {
+        if !IS_AUDITED {
+            return;
+        }
+        let (service, name) = self.event();
+        self.applied_index = Some(applied_index);
+        self.answered = Answered::of(service, output, !is_read_only(name) || name.starts_with("AssumeRole"));
+        if self.action == Action::BatchGetSecretValue {
+            self.batch = batch::secrets(output);
+        }
+    }
+
+    /// Refuses a change while the trail takes no records.
+    ///
+    /// # Errors
+    /// ServiceUnavailable with the reason.
+    pub(crate) fn must_be_recordable(&self) -> Result<(), ApiError> {
+        if is_read_only(self.event().1) {
+            return Ok(());
+        }
+        self.recording.trail.ready().map_err(|reason| not_recordable(&reason))
+    }
+
+    /// Ends the request with its result, which is passed on once its record is durable, where it has to be. A disk that
+    /// hangs holds the request until its deadline, and no longer.
+    ///
+    /// # Errors
+    /// Those of the result. ServiceUnavailable for an answer with a secret whose record cannot be written;
+    /// OutcomeUnknown for such a change, because it was made.
+    pub(crate) fn end<T>(self, result: Result<T, ApiError>) -> impl Future<Output = Result<T, ApiError>> {
+        self.end_with(result.as_ref().err().cloned()).map(|ended| ended.and(result))
+    }
+
+    /// The part of [`Self::end`] that does not depend on the output.
+    async fn end_with(mut self, error: Option<ApiError>) -> Result<(), ApiError> {
+        let ending = error.as_ref().map_or(Ending::Answered, |error| Ending::Refused(error.code));
+        let has_changed = !is_read_only(self.event().1);
+        let must_wait = error.is_none() && (has_changed || self.answered.has_secret);
+        let may_go_without = self.may_go_without;
+        let until = deadline(self.caller).max(Instant::now() + DURABLE_TIME);
+        let is_in_time = self.beginning.is_some() && self.caller.arrived.elapsed() < BEGINNING_TIME;
+        let mut of_end = Vec::new();
+        self.write(ending, error.as_ref(), &mut |ticket| of_end.extend((!is_in_time).then_some(ticket)));
+        let beginning = self.beginning.take().filter(|_| is_in_time);
+        drop(self);
+        for ticket in beginning.into_iter().chain(of_end).filter(|_| must_wait) {
+            let ticket = if has_changed { ticket.without_witness() } else { ticket };
+            let recorded = tokio::time::timeout_at(until.into(), ticket.durable()).await;
+            match recorded.unwrap_or_else(|_| Err(Unavailable(TOO_SLOW.to_owned()))) {
+                Ok(()) => {}
+                Err(reason) if may_go_without => {
+                    tracing::error!(target: LOG_TARGET, %reason, "the audit trail lacks a command")
+                }
+                Err(reason) if has_changed => return Err(changed_without_record(&reason)),
+                Err(reason) => return Err(not_recordable(&reason)),
+            }
+        }
+        Ok(())
+    }
+
+    /// Service and name of the event. The name is that of the operation, where policies have another one.
+    fn event(&self) -> (&'static str, &'static str) {
+        let (service, name) = self.action.name().split_once(':').unwrap_or_default();
+        (service, self.operation.map_or(self.event_name.unwrap_or(name), |operation| operation.name))
+    }
+
+    /// Writes the line of the log and the records. `take` gets the ticket of each record.
+    fn write(&mut self, ending: Ending, error: Option<&ApiError>, take: &mut dyn FnMut(Ticket)) {
+        self.is_written = true;
+        self.recording.log(&Record {
+            action: self.action,
+            event: self.event(),
+            principal: self.principal.as_ref(),
+            region: &self.caller.region,
+            request_id: &self.caller.request_id,
+            decision: self.decision.as_ref(),
+            subject: self.subject.as_deref(),
+            ending,
+            duration: self.caller.arrived.elapsed(),
+        });
+        if !IS_AUDITED {
+            return;
+        }
+        let failure = match ending {
+            Ending::Abandoned => Some(Failure { code: ABANDONED.to_owned(), message: ABANDONED_TEXT.to_owned() }),
+            _ => error.map(|error| failure(error.code.aws_name(), &error.message)),
+        };
+        let trail = &self.recording.trail;
+        let mut record = self.record(failure);
+        if self.principal.is_none() && self.federation.is_none() {
+            record.parameters.clear();
+        } else {
+            resources::add(&mut record, self.action.name());
+        }
+        if record.is_unauthenticated() {
+            if self.beginning.is_some() {
+                trail.withdraw(&record.request_id);
+            }
+            return self.recording.add_stranger(*record).into_iter().for_each(take);
+        }
+        let batch = self.of_batch(&record);
+        let copy = copy_for_owner(&mut record);
+        take(match &self.beginning {
+            Some(beginning) => trail.end(&record, beginning),
+            None => trail.add(*record),
+        });
+        copy.into_iter().for_each(|copy| take(trail.add(copy)));
+        for mut record in batch {
+            let copy = copy_for_owner(&mut record);
+            take(trail.add(record));
+            copy.into_iter().for_each(|copy| take(trail.add(copy)));
+        }
+    }
+
+    fn record(&mut self, failure: Option<Failure>) -> Box<audit::Record> {
+        let (caller, (_, name)) = (self.caller, self.event());
+        let mut record = self.begun.take().unwrap_or_else(|| self.bare());
+        record.time = self.recording.now();
+        record.actor = actor::actor(caller, self.principal.as_ref(), self.session.as_deref(), record.time);
+        if let Some(federation) = &self.federation {
+            record.actor = actor::vouched(record.actor, federation);
+        }
+        let Answered { members, arn, version_id, source_key, .. } = std::mem::take(&mut self.answered);
+        let mut decision = self.decision.take();
+        // A thing that was made has its full ARN in the answer only.
+        let made = arn.filter(|_| name.starts_with("Create")).map(made);
+        let resource = made.or_else(|| decision.as_mut()?.resource.take());
+        let account = self.principal.as_ref().and_then(Principal::account);
+        let account = account.or_else(|| resource.as_ref()?.account);
+        record.account = account.or_else(|| self.recording.account_of_stranger(caller));
+        record.user_agent = caller.user_agent.as_deref().map(shortened);
+        (record.tls, record.host) = (caller.tls, caller.host.as_deref().map(shortened));
+        self.parameters.show(&mut record, failure.is_some());
+        record.parameters.append(&mut self.token_parameters);
+        (record.failure, record.response) = (failure, members);
+        record.resources = resource.into_iter().chain(self.resources.drain(..)).collect();
+        record.resources.extend(source_key.map(Resource::of_arn));
+        record.details.append(&mut self.details);
+        record.decision = decision.map(decided);
+        (record.version_id, record.applied_index) = (version_id, self.applied_index);
+        record.details.extend(self.subject.take().map(|subject| ("subject".to_owned(), Value::Text(subject))));
+        record
+    }
+
+    /// The records of the secrets of a batch.
+    fn of_batch(&mut self, batch: &audit::Record) -> Vec<audit::Record> {
+        let (secrets, work) = (std::mem::take(&mut self.batch), &self.work);
+        let of = |asked: batch::Asked| {
+            let mut decision = work.take_decision(&asked.secret);
+            let found = decision.as_mut().and_then(|decision| decision.resource.take());
+            let mut resource = found.unwrap_or_else(|| Resource::of_arn(asked.secret.clone()));
+            resource.kind = SECRET.to_owned();
+            resource.name = asked.name.or(resource.name);
+            // An account that has let nobody in learns nothing of this.
+            let is_read = asked.failure.is_none();
+            resource.account = resource.account.filter(|owner| is_read || Some(*owner) == batch.account);
+            audit::Record {
+                action: Action::GetSecretValue.name().to_owned(),
+                parameters: vec![("secretId".to_owned(), Value::Text(asked.secret))],
+                failure: asked.failure.map(|(code, message)| failure(&code, &message)),
+                resources: vec![resource],
+                decision: decision.map(decided),
+                version_id: asked.version_id,
+                details: vec![(audit::IN_BATCH.to_owned(), Value::Flag(true))],
+                ..batch.clone()
+            }
+        };
+        secrets.into_iter().map(of).collect()
+    }
+}
+
+impl Drop for OpenRecord<'_> {
+    fn drop(&mut self) {
+        if !self.is_written {
+            self.write(Ending::Abandoned, None, &mut drop);
+        }
+    }
+}
+
+/// The copy of a record for the owner of its object, if that is another account which let the caller in. Neither
+/// account sees the policies of the other one.
+fn copy_for_owner(record: &mut audit::Record) -> Option<audit::Record> {
+    let owner = record.resources.first()?.account?;
+    let caller = record.actor.account?;
+    let is_denied = record.failure.as_ref().is_some_and(|failure| failure.code == ACCESS_DENIED);
+    if owner == caller || is_denied {
+        return None;
+    }
+    record.shared_id = Some(KeyId(new_uuid()).to_string());
+    let actor = actor::as_other_account(&record.actor);
+    let mut copy = audit::Record { account: Some(owner), actor, ..record.clone() };
+    let is_by_owner = record.decision.as_ref().is_some_and(|decision| {
+        decision.layer == policy::Layer::Resource.described() || decision.layer == policy::Layer::Grant.described()
+    });
+    let of_other = if is_by_owner { &mut record.decision } else { &mut copy.decision };
+    if let Some(decision) = of_other {
+        (decision.policy, decision.statement) = (None, None);
+    }
+    Some(copy)
+}
+
+/// The thing of an ARN that was made here, with its suffix if it is a secret.
+fn made(arn: String) -> Resource {
+    let mut made = Resource::of_arn(arn);
+    if made.kind == SECRET {
+        // Behind the name stands a suffix that was drawn.
+        made.name = made.name.and_then(|name| Some(name.rsplit_once('-')?.0.to_owned()));
+    }
+    made
+}
+
+/// An error by its name in CloudTrail, where denials have a shorter one than on the wire.
+fn failure(code: &str, message: &str) -> Failure {
+    let code = if code == ErrorCode::AccessDenied.aws_name() { ACCESS_DENIED } else { code };
+    Failure { code: code.to_owned(), message: shortened(message) }
+}
+
+fn decided(decision: Decision) -> Decided {
+    Decided {
+        is_allowed: decision.effect == Effect::Allow,
+        layer: decision.layer.described().to_owned(),
+        policy: decision.policy.map(|policy| policy.as_ref().to_owned()),
+        statement: decision.statement.map(|statement| statement.as_ref().to_owned()),
+    }
+}
+
+/// The beginning of a text that a caller may make as long as it likes.
+fn shortened(text: &str) -> String {
+    text[..text.floor_char_boundary(limits::RECORDED_TEXT_BYTES)].to_owned()
+}
+
+/// Returns whether CloudTrail says of an operation that it changes nothing. It says so of new sessions of roles, and
+/// not of those of users.
+fn is_read_only(name: &str) -> bool {
+    const READS: [&str; 19] = [
+        "AssumeRole",
+        "BatchGet",
+        "Decrypt",
+        "Describe",
+        "Digest",
+        "Encrypt",
+        "Explain",
+        "FilterLog",
+        "Generate",
+        "Get",
+        "List",
+        "Lookup",
+        "Preview",
+        "ReEncrypt",
+        "Search",
+        "Simulate",
+        "TestMetric",
+        "Validate",
+        "Verify",
+    ];
+    // This runs several times for each request. The first letter rules out most names without a call.
+    let begins_with = |read: &&str| name.as_bytes().first() == read.as_bytes().first() && name.starts_with(read);
+    name != "GetSessionToken" && READS.iter().any(begins_with)
+}
+
+fn not_recordable(reason: &Unavailable) -> ApiError {
+    let text = format!("This node cannot record requests, and so it does not answer them: {reason}.");
+    ApiError::new(ErrorCode::ServiceUnavailable, text)
+}
+
+fn changed_without_record(reason: &Unavailable) -> ApiError {
+    let text = format!(
+        "The change was made, but this node could not record it: {reason}. A repeated request with the same ClientRequestToken changes nothing more."
+    );
+    ApiError::new(ErrorCode::OutcomeUnknown, text)
+}
+
+#[cfg(test)]
+mod tests {
+    use types::Timestamp;
+
+    use super::*;
+
+    /// The record of a request that was refused to a sender who has proved nothing.
+    pub(super) fn record() -> audit::Record {
+        let mut record = audit::Record::new(Timestamp::ZERO, Kind::Call, "secretsmanager:GetSecretValue".to_owned());
+        record.actor.access_key = Some("AKIAOTHER".to_owned());
+        record.failure = Some(failure(ErrorCode::UnrecognizedClient.aws_name(), ""));
+        record
+    }
+
+    #[test]
+    fn a_change_whose_caller_has_left_is_told_of_and_a_stranger_is_not() {
+        let region = Region::parse("us-east-1").unwrap();
+        let decision = |effect| Decision::without_policy(effect, policy::Layer::Root);
+        let (allowed, denied) = (decision(Effect::Allow), decision(Effect::Deny));
+        let is_told = |action, ending, decision| {
+            TracingRecorder::is_administration_in_doubt(&Record {
+                action,
+                event: ("", ""),
+                principal: None,
+                region: &region,
+                request_id: "request",
+                decision,
+                subject: None,
+                ending,
+                duration: Duration::ZERO,
+            })
+        };
+        let unknown = Ending::Refused(ErrorCode::OutcomeUnknown);
+        for (action, ending, decision, expected) in [
+            (Action::AddNode, Ending::Abandoned, Some(&allowed), true),
+            (Action::SealCluster, unknown, Some(&allowed), true),
+            (Action::AddNode, Ending::Refused(ErrorCode::AccessDenied), Some(&denied), false),
+            (Action::AttachUserPolicy, Ending::Abandoned, Some(&allowed), true),
+            (Action::BindCertificate, unknown, Some(&allowed), true),
+            // The lines of these changes are written when they are made.
+            (Action::AddNode, Ending::Answered, Some(&allowed), false),
+            (Action::BindCertificate, Ending::Answered, Some(&allowed), false),
+            (Action::BindCertificate, Ending::Abandoned, None, false),
+            (Action::ListUsers, Ending::Abandoned, Some(&allowed), false),
+            (Action::PutSecretValue, unknown, Some(&allowed), false),
+        ] {
+            assert_eq!(is_told(action, ending, decision), expected, "{} {ending}", action.name());
+        }
+    }
+}

@@ -1,0 +1,205 @@
+//! The members of requests that records show. The crate `api` lists them; all others stay out.
+
+use api::{Input, Message, Slot};
+use audit::{Record, Value};
+use types::limits;
+
+use super::response_fields::{DATE, dated};
+use super::summaries::{summary, without_credentials};
+use super::truncate::{fit, size};
+
+/// Members by their names in CloudTrail.
+pub(super) type Members = Vec<(String, Value)>;
+
+/// The members of a request that a record may show, as the caller sent them.
+#[derive(Default)]
+pub(super) struct Parameters {
+    members: Members,
+    /// Size of the members as they were sent.
+    bytes: usize,
+}
+
+impl Parameters {
+    /// Copies the members out of an input.
+    pub(super) fn of(message: &Message, input: &mut dyn Input) -> Self {
+        let mut members = members(message, input);
+        let bytes = size(&members);
+        if bytes > limits::PARAMETERS_BYTES {
+            fit(&mut members, limits::PARAMETERS_BYTES);
+        }
+        Self { members, bytes }
+    }
+
+    /// Moves the members into a record, unless the record has them already. Oversized ones are shortened and marked.
+    /// A refused request has a smaller limit, since callers may send anything.
+    pub(super) fn show(&mut self, record: &mut Record, is_refused: bool) {
+        let most = if is_refused { limits::REFUSED_PARAMETERS_BYTES } else { limits::PARAMETERS_BYTES };
+        if self.bytes <= most {
+            if !self.members.is_empty() {
+                record.parameters = std::mem::take(&mut self.members);
+            }
+            return;
+        }
+        record.parameters.clone_from(&self.members);
+        if is_refused {
+            fit(&mut record.parameters, most);
+        }
+        record.parameters.extend([
+            ("truncated".to_owned(), Value::Flag(true)),
+            ("originalSize".to_owned(), Value::Whole(i64::try_from(self.bytes).unwrap_or(i64::MAX))),
+        ]);
+    }
+}
+
+fn members(message: &Message, input: &mut dyn Input) -> Members {
+    let mut members = Vec::new();
+    for (place, field) in message.fields.iter().enumerate() {
+        let member = match (field.recorded, input.slot(place)) {
+            (Some(name), Some(slot)) => value(field.message, slot).map(|value| (name, value)),
+            (None, Some(Slot::Text(Some(text)))) => summary(field.name, text),
+            _ => None,
+        };
+        members.extend(member.map(|(name, value)| (name.to_owned(), value)));
+    }
+    members
+}
+
+fn value(message: Option<&Message>, slot: Slot<'_>) -> Option<Value> {
+    match slot {
+        Slot::Text(text) => text.as_deref().map(without_credentials).map(Value::Text),
+        Slot::Flag(flag) => flag.map(Value::Flag),
+        Slot::Whole(number) => number.map(Value::Whole),
+        Slot::Number(number) => number.map(|number| Value::Text(number.to_string())),
+        Slot::Moment(moment) => moment.and_then(|moment| dated(moment, DATE)).map(Value::Text),
+        Slot::Texts(texts) => texts.as_ref().map(|texts| Value::List(texts.iter().cloned().map(Value::Text).collect())),
+        Slot::Map(pairs) => pairs.as_ref().map(|pairs| {
+            Value::Map(pairs.iter().map(|(key, value)| (key.clone(), Value::Text(value.clone()))).collect())
+        }),
+        Slot::One(structure) if structure.is_some() => Some(Value::Map(members(message?, structure.fill()))),
+        Slot::Many(structures) if structures.is_some() => {
+            let (message, mut entries) = (message?, Vec::new());
+            structures.each(&mut |entry| entries.push(Value::Map(members(message, entry))));
+            Some(Value::List(entries))
+        }
+        // No secret and no bytes ever, whatever the list says.
+        Slot::Secret(_) | Slot::Blob(_) | Slot::Numbers(_) | Slot::One(_) | Slot::Many(_) => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use api::{OPERATIONS, RequestInput};
+    use types::Plaintext;
+
+    use super::*;
+    use crate::kms::messages::EncryptInput;
+    use crate::secrets::messages::{PutSecretValueInput, TagInput, TagResourceInput};
+
+    fn shown<I: RequestInput>(mut input: I, is_refused: bool) -> Members {
+        in_record(Parameters::of(OPERATIONS[I::OPERATION].request, &mut input), is_refused)
+    }
+
+    /// The members in the record of a request's end, which was that of its beginning before.
+    fn in_record(mut parameters: Parameters, is_refused: bool) -> Members {
+        let mut record = Record::new(types::Timestamp::ZERO, audit::Kind::Call, String::new());
+        parameters.show(&mut record, true);
+        parameters.show(&mut record, is_refused);
+        record.parameters
+    }
+
+    fn text(text: &str) -> Value {
+        Value::Text(text.to_owned())
+    }
+
+    #[test]
+    fn members_have_the_names_of_cloudtrail_and_secrets_are_left_out() {
+        let put = PutSecretValueInput {
+            secret_id: Some("db".to_owned()),
+            secret_string: Some(Plaintext::copy_from(b"hunter2")),
+            rotation_token: Some(Plaintext::copy_from(b"hunter3")),
+            version_stages: Some(vec!["AWSPENDING".to_owned()]),
+            ..Default::default()
+        };
+        let expected = vec![
+            ("secretId".to_owned(), text("db")),
+            ("versionStages".to_owned(), Value::List(vec![text("AWSPENDING")])),
+        ];
+        assert_eq!(shown(put, false), expected);
+
+        let encrypt = EncryptInput {
+            key_id: Some("alias/app".to_owned()),
+            plaintext: Some(Plaintext::copy_from(b"hunter2")),
+            encryption_context: Some(BTreeMap::from([("app".to_owned(), "web".to_owned())])),
+            grant_tokens: Some(vec!["token".to_owned()]),
+            ..Default::default()
+        };
+        let members = shown(encrypt, false);
+        let context = ("encryptionContext".to_owned(), Value::Map(vec![("app".to_owned(), text("web"))]));
+        assert!(members.contains(&context) && members.contains(&("keyId".to_owned(), text("alias/app"))));
+        assert!(!format!("{members:?}").contains("token"));
+    }
+
+    #[test]
+    fn structures_are_shown_and_oversized_requests_are_truncated() {
+        let tagged = |value: &str| TagResourceInput {
+            secret_id: Some("db".to_owned()),
+            tags: Some(vec![TagInput { key: Some("team".to_owned()), value: Some(value.to_owned()) }]),
+        };
+        let tag = Value::Map(vec![("key".to_owned(), text("team")), ("value".to_owned(), text("a"))]);
+        assert!(shown(tagged("a"), false).contains(&("tags".to_owned(), Value::List(vec![tag]))));
+
+        let long = "v".repeat(limits::REFUSED_PARAMETERS_BYTES);
+        let is_truncated = |members: Members| {
+            assert_eq!(members[0], ("secretId".to_owned(), text("db")));
+            members.contains(&("truncated".to_owned(), Value::Flag(true)))
+        };
+        assert!(is_truncated(shown(tagged(&long), true)) && !is_truncated(shown(tagged(&long), false)));
+        assert!(is_truncated(shown(tagged(&"v".repeat(limits::PARAMETERS_BYTES)), false)));
+    }
+
+    const CANARY: &str = "canary";
+
+    /// Fills every member of an input. Secrets, bytes and tokens are canaries.
+    fn fill(message: &Message, input: &mut dyn Input, canaries: &mut usize) {
+        for (place, field) in message.fields.iter().enumerate() {
+            let mut slot = input.slot(place).unwrap();
+            slot.fill();
+            let is_token = field.name.contains("Token") && !["ClientRequestToken"].contains(&field.name);
+            let text = if is_token { CANARY } else { "shown" };
+            *canaries += usize::from(is_token);
+            match slot {
+                Slot::Secret(secret) => {
+                    *canaries += 1;
+                    *secret = Some(Plaintext::copy_from(CANARY.as_bytes()));
+                }
+                Slot::Blob(bytes) => *bytes = Some(CANARY.into()),
+                Slot::Text(given) => *given = Some(text.to_owned()),
+                Slot::Texts(texts) => *texts = Some(vec![text.to_owned()]),
+                Slot::One(structure) => fill(field.message.unwrap(), structure.fill(), canaries),
+                Slot::Many(structures) => fill(field.message.unwrap(), structures.push(), canaries),
+                Slot::Map(_)
+                | Slot::Flag(_)
+                | Slot::Whole(_)
+                | Slot::Number(_)
+                | Slot::Numbers(_)
+                | Slot::Moment(_) => {}
+            }
+        }
+    }
+
+    #[test]
+    fn no_secret_of_any_operation_comes_into_a_record() {
+        let mut canaries = 0;
+        for operation in OPERATIONS {
+            let mut request = crate::Request::new(operation);
+            fill(operation.request, request.input(), &mut canaries);
+            let shown = in_record(Parameters::of(operation.request, request.input()), false);
+            let shown = format!("{shown:?}");
+            let bytes = format!("{:?}", CANARY.as_bytes());
+            assert!(!shown.contains(CANARY) && !shown.contains(&bytes), "{}: {shown}", operation.name);
+        }
+        assert!(canaries > 26, "{canaries}");
+    }
+}

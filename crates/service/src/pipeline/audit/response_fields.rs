@@ -1,0 +1,149 @@
+//! The parts of an answer that its record shows. Values are passed over.
+
+use api::{Output, Value as Told, Writer, recorded};
+use audit::Value;
+use jiff::Timestamp as Date;
+use types::Timestamp;
+
+use super::request_fields::Members;
+
+/// Form of dates inside IAM's answers. Source: recorded events of AWS.
+const IAM_DATE: &str = "%b %-d, %Y %-I:%M:%S %p";
+/// The same of other services.
+pub(super) const DATE: &str = "%b %-d, %Y, %-I:%M:%S %p";
+
+/// The parts of an answer that its record shows.
+#[derive(Default)]
+pub(super) struct Answered {
+    /// Tells whether the answer has a secret, at any depth.
+    pub(super) has_secret: bool,
+    /// Members that may be shown, of an answer that is kept.
+    pub(super) members: Members,
+    /// First ARN in an answer that is kept: that of its object.
+    pub(super) arn: Option<String>,
+    /// Version of a secret that was read or made.
+    pub(super) version_id: Option<String>,
+    /// ARN of the key that ReEncrypt has decrypted with. The request need not name it.
+    pub(super) source_key: Option<String>,
+}
+
+impl Answered {
+    /// Looks through an answer. Its members are kept only if records of the operation show them.
+    pub(super) fn of(service: &str, output: &dyn Output, is_kept: bool) -> Self {
+        let date_form = if service == "iam" { IAM_DATE } else { DATE };
+        let mut reader = Reader { answered: Self::default(), members: Vec::new(), is_kept, date_form, depth: 0 };
+        output.members(&mut reader);
+        let Reader { mut answered, members, .. } = reader;
+        answered.members = match (service, &answered.arn) {
+            // Records of AWS have nothing else.
+            ("secretsmanager", Some(arn)) => vec![("arn".to_owned(), Value::Text(arn.clone()))],
+            ("secretsmanager", _) => Vec::new(),
+            _ => members,
+        };
+        answered
+    }
+}
+
+/// Reads an answer as a front writes it.
+struct Reader {
+    answered: Answered,
+    /// Members of the structure that is being read.
+    members: Members,
+    is_kept: bool,
+    date_form: &'static str,
+    depth: usize,
+}
+
+impl Writer for Reader {
+    fn is_aws(&self) -> bool {
+        true
+    }
+
+    fn member(&mut self, name: &'static str, value: Told<'_>) {
+        if let Told::Text(text) = value {
+            match name {
+                "VersionId" if self.depth == 0 => self.answered.version_id = Some(text.to_owned()),
+                "SourceKeyId" => self.answered.source_key = Some(text.to_owned()),
+                "ARN" | "Arn" if self.is_kept && self.answered.arn.is_none() => {
+                    self.answered.arn = Some(text.to_owned());
+                }
+                _ => {}
+            }
+        }
+        let name = if self.is_kept { recorded(name) } else { None };
+        let value = self.value(value, name.is_some());
+        self.members.extend(name.map(str::to_owned).zip(value));
+    }
+}
+
+impl Reader {
+    /// The value, if it is kept. Structures are looked through in any case, since they may have secrets.
+    fn value(&mut self, value: Told<'_>, is_kept: bool) -> Option<Value> {
+        match value {
+            Told::SecretText(_) | Told::SecretBlob(_) => self.answered.has_secret = true,
+            Told::Object(object) => {
+                let members = self.structure(object);
+                return is_kept.then_some(Value::Map(members));
+            }
+            Told::List(list) => {
+                let mut entries = Vec::new();
+                list.each(&mut |entry| entries.extend(self.value(entry, is_kept)));
+                return is_kept.then_some(Value::List(entries));
+            }
+            _ if !is_kept => {}
+            Told::Text(text) => return Some(Value::Text(text.to_owned())),
+            Told::Shown(text) => return Some(Value::Text(text.to_string())),
+            Told::Flag(flag) => return Some(Value::Flag(flag)),
+            Told::Whole(number) => return i64::try_from(number).ok().map(Value::Whole),
+            Told::Moment(moment) => return dated(moment, self.date_form).map(Value::Text),
+            // Policies stand in the request that made them.
+            Told::Absent | Told::Number(_) | Told::Document(_) | Told::Blob(_) | Told::Map(_) => {}
+        }
+        None
+    }
+
+    fn structure(&mut self, object: &dyn Output) -> Members {
+        let outer = std::mem::take(&mut self.members);
+        self.depth += 1;
+        object.members(self);
+        self.depth -= 1;
+        std::mem::replace(&mut self.members, outer)
+    }
+}
+
+pub(super) fn dated(moment: Timestamp, form: &str) -> Option<String> {
+    let seconds = i64::try_from(moment.as_millis() / 1_000).ok()?;
+    Date::from_second(seconds).ok().map(|date| date.strftime(form).to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use types::{AccessKeyId, Plaintext};
+
+    use super::*;
+    use crate::sts::messages::{AssumeRoleOutput, AssumedRoleUser, Credentials};
+
+    #[test]
+    fn the_answer_of_assume_role_is_shown_without_its_secrets() {
+        let output = AssumeRoleOutput {
+            credentials: Credentials {
+                access_key_id: AccessKeyId::parse("ASIAEXAMPLE").unwrap(),
+                secret_access_key: Plaintext::copy_from(b"hunter2"),
+                session_token: Plaintext::copy_from(b"hunter2"),
+                expiration: Timestamp::from_millis(1_722_512_722_000),
+            },
+            assumed_role_user: AssumedRoleUser { assumed_role_id: "AROA:web".to_owned(), arn: "arn:x".to_owned() },
+            packed_policy_size: None,
+            source_identity: None,
+        };
+        let answered = Answered::of("sts", &output, true);
+        let text = |name: &str, text: &str| (name.to_owned(), Value::Text(text.to_owned()));
+        let credentials = vec![text("accessKeyId", "ASIAEXAMPLE"), text("expiration", "Aug 1, 2024, 11:45:22 AM")];
+        assert!(answered.has_secret);
+        assert!(answered.members.contains(&("credentials".to_owned(), Value::Map(credentials))));
+        assert!(!format!("{:?}", answered.members).contains("hunter2"));
+
+        let passed_over = Answered::of("sts", &output, false);
+        assert!(passed_over.has_secret && passed_over.members.is_empty());
+    }
+}

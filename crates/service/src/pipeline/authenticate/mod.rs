@@ -1,0 +1,229 @@
+//! Authentication: the principal that a request's credential proves, on one state.
+//!
+//! A session that was begun with a client certificate rests on that certificate, on both fronts, and so do the sessions
+//! that are begun in it. Over gRPC a session token is good only with the certificate that it was begun with, because no
+//! signature proves there that the sender knows the secret half of the credentials. So a session that was begun over
+//! the AWS API is good over gRPC only if it rests on a certificate, and with that certificate.
+
+pub(crate) mod access_key_usage;
+pub(crate) mod session;
+
+use std::sync::Arc;
+
+use key_service::{Barrier, SealedKind};
+use net::Lately;
+use state::{AccessKey, Binding, CertificateName, State};
+use types::shell::quoted;
+use types::{AccessKeyId, ApiError, ErrorCode, Plaintext, Principal, Timestamp, limits};
+use zeroize::Zeroizing;
+
+use super::caller::{Caller, Credential, SignatureCheck};
+use super::key_cache::Opened;
+use session::{Purpose, Session, Sessions};
+
+const NOT_STARTED: &str = "The cluster is being started. Try again in a moment.";
+
+/// The principal that a credential has proved.
+pub(crate) struct Proved {
+    pub(crate) principal: Principal,
+    /// The session that the credential is of.
+    pub(crate) session: Option<Arc<Session>>,
+}
+
+/// Checks credentials, and keeps the secrets of access keys and the tokens of sessions opened.
+pub(crate) struct Authenticator {
+    barrier: Arc<Barrier>,
+    secrets: Opened<AccessKeyId, Zeroizing<Vec<u8>>>,
+    sessions: Sessions,
+    /// Certificates that the log has named as bound to nobody.
+    told: Lately,
+}
+
+impl Authenticator {
+    pub(crate) fn new(barrier: Arc<Barrier>) -> Self {
+        let sessions = Sessions::new(barrier.clone());
+        Self { barrier, secrets: Opened::new(limits::OPENED_ACCESS_KEYS), sessions, told: Lately::default() }
+    }
+
+    /// Tells operators of a caller whose certificate is bound to nobody.
+    pub(crate) fn tell_unbound(&self, caller: &Caller, state: &State) {
+        // Before there is a root, nobody can be bound.
+        let is_unbound = |uri: &&str| state.cluster().is_some() && binding(uri, state).is_none();
+        let unbound = caller.credential.certificate().filter(is_unbound);
+        if let Some(certificate) = unbound.filter(|uri| self.told.is_due(uri)) {
+            let peer = caller.peer.map(tracing::field::display);
+            tracing::warn!(
+                certificate,
+                peer,
+                "a client certificate is bound to nobody: `conclave iam bind-certificate`"
+            );
+        }
+    }
+
+    /// Returns whether a credential belongs to the cluster, whoever uses it.
+    pub(crate) fn knows(&self, credential: &Credential, state: &State) -> bool {
+        match credential {
+            Credential::Certificate(uri) | Credential::CertificateWithSession { uri, .. } => {
+                binding(uri, state).is_some()
+            }
+            Credential::Signature(check) => match check.session_token() {
+                Some(token) => self.sessions.open(token, state).is_some(),
+                None => state.access_key(check.access_key_id()).is_some(),
+            },
+            Credential::Console(cookie) => self.cookie(cookie, state).is_some(),
+            Credential::Nothing => false,
+        }
+    }
+
+    /// The principal and the session that a token names. Nothing is proved by that.
+    pub(crate) fn claimed(&self, credential: &Credential, state: &State) -> Option<Proved> {
+        let session = match credential {
+            Credential::CertificateWithSession { token, .. } => {
+                self.sessions.open(str::from_utf8(token.expose_secret()).ok()?, state)?
+            }
+            Credential::Signature(check) => self.sessions.open(check.session_token()?, state)?,
+            Credential::Console(cookie) => self.cookie(cookie, state)?,
+            Credential::Certificate(_) | Credential::Nothing => return None,
+        };
+        Some(Proved { principal: session.principal(state)?, session: Some(session) })
+    }
+
+    /// The principal that the credential proves.
+    ///
+    /// # Errors
+    /// UnrecognizedClient for a key, a certificate or a session that the state does not know, InvalidSignature,
+    /// ExpiredToken; ServiceUnavailable on a state without root, which knows nobody yet.
+    pub(crate) fn authenticate(
+        &self,
+        credential: &Credential,
+        state: &State,
+        now: Timestamp,
+    ) -> Result<Proved, ApiError> {
+        if state.cluster().is_none() {
+            return Err(ApiError::new(ErrorCode::ServiceUnavailable, NOT_STARTED));
+        }
+        match credential {
+            Credential::Certificate(uri) => {
+                let binding = binding(uri, state).ok_or_else(|| not_bound(uri))?;
+                // A certificate whose account is closed is bound all the same.
+                let principal = state.principal_of_binding(binding).ok_or(ErrorCode::UnrecognizedClient)?;
+                Ok(Proved::for_long(principal))
+            }
+            Credential::CertificateWithSession { uri, token } => {
+                binding(uri, state).ok_or_else(|| not_bound(uri))?;
+                let token = str::from_utf8(token.expose_secret()).map_err(|_| ErrorCode::UnrecognizedClient)?;
+                let is_of_certificate = |session: &Arc<Session>| session.certificate.as_deref() == Some(uri.as_str());
+                let session = self.sessions.open(token, state).filter(is_of_certificate);
+                Proved::in_session(session.ok_or(ErrorCode::UnrecognizedClient)?, state, now)
+            }
+            Credential::Signature(check) => match check.session_token() {
+                Some(token) => self.session_of_signer(check.as_ref(), token, state, now),
+                None => self.signer(check.as_ref(), state),
+            },
+            Credential::Console(cookie) => {
+                Proved::in_session(self.cookie(cookie, state).ok_or(ErrorCode::UnrecognizedClient)?, state, now)
+            }
+            Credential::Nothing => Err(ErrorCode::MissingAuthenticationToken.into()),
+        }
+    }
+
+    fn cookie(&self, cookie: &Plaintext, state: &State) -> Option<Arc<Session>> {
+        Session::of_ticket(&self.barrier, state, Purpose::Cookie, cookie).map(Arc::new)
+    }
+
+    /// Drops what was opened of access keys and sessions that prove nothing any more.
+    pub(crate) fn forget_unusable(&self, state: &State) {
+        self.secrets.retain(|id, _| state.access_key(id).is_some_and(|key| key.active));
+        self.sessions.forget_ended(state.time());
+    }
+
+    /// Number of secrets that are opened.
+    #[cfg(test)]
+    pub(crate) fn opened(&self) -> usize {
+        self.secrets.len()
+    }
+
+    fn signer(&self, check: &dyn SignatureCheck, state: &State) -> Result<Proved, ApiError> {
+        // A key whose account is closed is answered like one that does not exist.
+        let is_in_use = |key: &&Arc<AccessKey>| key.active && state.principal_of_key(key).is_some();
+        let Some(key) = state.access_key(check.access_key_id()).filter(is_in_use) else {
+            check.verify(None)?;
+            return Err(ErrorCode::UnrecognizedClient.into());
+        };
+        let secret = self.secrets.get_or_open(&key.id, key.changed_at, || self.open(key))?;
+        check.verify(Some((&secret, key.changed_at)))?;
+        state.principal_of_key(key).map(Proved::for_long).ok_or_else(|| ErrorCode::UnrecognizedClient.into())
+    }
+
+    /// The signature comes before the end of the session, so that who lacks the secret learns nothing of it.
+    fn session_of_signer(
+        &self,
+        check: &dyn SignatureCheck,
+        token: &str,
+        state: &State,
+        now: Timestamp,
+    ) -> Result<Proved, ApiError> {
+        let session = self.sessions.open(token, state).filter(|session| session.access_key == *check.access_key_id());
+        let Some(session) = session else {
+            check.verify(None)?;
+            return Err(ErrorCode::UnrecognizedClient.into());
+        };
+        check.verify(Some((session.secret.expose_secret(), session.begun_on)))?;
+        Proved::in_session(session, state, now)
+    }
+
+    fn open(&self, key: &AccessKey) -> Result<Zeroizing<Vec<u8>>, ApiError> {
+        let name = key.id.as_str().as_bytes();
+        self.barrier.open(SealedKind::AccessKeySecret, name, &key.secret).map_err(|error| {
+            tracing::error!(%error, access_key = key.uid, "an access key's secret cannot be opened");
+            ErrorCode::InternalService.into()
+        })
+    }
+}
+
+impl Proved {
+    const fn for_long(principal: Principal) -> Self {
+        Self { principal, session: None }
+    }
+
+    /// The principal of a session, whichever front its token came by.
+    pub(crate) fn in_session(session: Arc<Session>, state: &State, now: Timestamp) -> Result<Self, ApiError> {
+        if session.has_ended(now) {
+            return Err(ErrorCode::ExpiredToken.into());
+        }
+        if session.is_revoked(state) {
+            return Err(ErrorCode::UnrecognizedClient.into());
+        }
+        let principal = session.principal(state).filter(|principal| state.is_somebody(principal));
+        let principal = principal.ok_or(ErrorCode::UnrecognizedClient)?;
+        Ok(Self { principal, session: Some(session) })
+    }
+}
+
+/// Refuses a certificate that is bound to nobody. A session that was begun with it would be good for nothing.
+///
+/// # Errors
+/// UnrecognizedClient.
+pub(crate) fn must_be_bound(credential: &Credential, state: &State) -> Result<(), ApiError> {
+    match credential.certificate() {
+        Some(uri) if binding(uri, state).is_none() => {
+            let ApiError { code, message } = not_bound(uri);
+            Err(ApiError::new(code, format!("{message} Or connect without it: the token is enough.")))
+        }
+        _ => Ok(()),
+    }
+}
+
+fn not_bound(uri: &str) -> ApiError {
+    let text = format!(
+        "The client certificate {uri} is not bound to a user or role. Bind it: `conclave iam bind-certificate \
+         --certificate-uri {} --user-name NAME`.",
+        quoted(uri)
+    );
+    ApiError::new(ErrorCode::UnrecognizedClient, text)
+}
+
+fn binding<'s>(uri: &str, state: &'s State) -> Option<&'s Arc<Binding>> {
+    // Fronts do not say which authority has signed, so a binding to one of them authenticates nobody.
+    state.binding(&CertificateName::Uri(uri.into())).filter(|binding| binding.pinned_ca.is_none())
+}

@@ -1,0 +1,45 @@
+//! Access key IDs of temporary credentials.
+
+use types::{AccessKeyId, AccountId, ApiError, ErrorCode};
+
+/// The beginning of the ids of a session's credentials.
+const ID_PREFIX: &str = "ASIA";
+
+const BASE32: &[u8; 32] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
+
+/// An id of AWS's form, from which the account can be read: five bytes of its number and five drawn ones.
+pub(crate) fn draw_id(account: AccountId) -> Result<AccessKeyId, ApiError> {
+    let [_, _, _, number @ ..] = account.number().to_be_bytes();
+    let drawn = key_service::random::<5>();
+    let bits = number.into_iter().chain(drawn).fold(0_u128, |bits, byte| bits << 8 | u128::from(byte));
+    let digit = |place: u32| usize::try_from(bits >> (5 * place) & 31).unwrap_or_default();
+    let id: String = ID_PREFIX.chars().chain((0..16).rev().map(|place| char::from(BASE32[digit(place)]))).collect();
+    AccessKeyId::parse(&id).ok_or(ErrorCode::InternalService.into())
+}
+
+/// The account of a session's credentials; `None` for other ids.
+pub(crate) fn account_of(id: &AccessKeyId) -> Option<AccountId> {
+    let digits = id.as_str().strip_prefix(ID_PREFIX).filter(|digits| digits.len() == 16)?;
+    let number = digits.bytes().take(8).try_fold(0_u64, |number, byte| {
+        let digit = BASE32.iter().position(|known| *known == byte)?;
+        Some(number << 5 | u64::try_from(digit).ok()?)
+    })?;
+    AccountId::from_number(number)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_account_stands_in_the_id() {
+        for text in ["000000000000", "123456789012", "999999999999"] {
+            let account = text.parse().unwrap();
+            let (one, other) = (draw_id(account).unwrap(), draw_id(account).unwrap());
+            assert!(one.as_str().starts_with("ASIA") && one.as_str().len() == 20, "{one:?}");
+            assert_eq!(account_of(&one), Some(account));
+            assert_ne!(one, other);
+        }
+        assert_eq!(account_of(&AccessKeyId::parse("AKIAIOSFODNN7EXAMPLE").unwrap()), None);
+    }
+}

@@ -1,0 +1,99 @@
+//! The origin of a console link or session: the credentials that were presented to obtain it.
+//!
+//! A ticket signs no requests, so its claims have no use for a secret. The origin is stored in that field, which
+//! release 0.2.0 ignores and preserves when it renews a cookie. Both releases can therefore read each other's tickets.
+
+use state::{Parent, State};
+use types::{AccessKeyId, ApiError, ErrorCode, Plaintext, Principal, Timestamp, UniqueId};
+
+use crate::pipeline::View;
+use crate::pipeline::caller::Credential;
+
+/// The credentials behind a ticket. A role switch keeps them.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Origin {
+    /// Log index of the state on which the parents were authenticated.
+    pub(crate) since: u64,
+    pub(crate) parents: Vec<Parent>,
+    /// The long-term or temporary access key that was presented, for the audit trail.
+    pub(crate) access_key: Option<AccessKeyId>,
+}
+
+impl Origin {
+    /// The origin of a ticket that is issued to the caller of `view`.
+    pub(crate) fn of_caller(view: &View<'_>) -> Self {
+        if let Some(origin) = view.session.as_ref().and_then(|session| session.origin.clone()) {
+            return origin;
+        }
+        let access_key = match &view.caller.credential {
+            Credential::Signature(check) => Some(check.access_key_id().clone()),
+            Credential::CertificateWithSession { .. } => {
+                view.session.as_ref().map(|session| session.access_key.clone())
+            }
+            // The claims name the certificate.
+            Credential::Certificate(_) | Credential::Console(_) | Credential::Nothing => None,
+        };
+        let principal = match &view.principal {
+            Principal::User(user) => Some(Parent::User(user.id)),
+            Principal::Session(session) => Some(Parent::Role(session.role)),
+            // Root cannot switch roles, and loses all its sessions with any of its credentials.
+            Principal::Root(_) | Principal::System => None,
+        };
+        let long_term_key = access_key.clone().filter(|_| view.session.is_none()).map(Parent::AccessKey);
+        Self { since: view.index(), parents: principal.into_iter().chain(long_term_key).collect(), access_key }
+    }
+
+    /// Returns whether any parent has been revoked.
+    pub(crate) fn is_revoked(&self, state: &State) -> bool {
+        !self.parents.iter().all(|parent| state.is_unrevoked(parent, self.since))
+    }
+
+    /// Encodes the origin of a new ticket, which also depends on the current sign-out list.
+    ///
+    /// # Errors
+    /// ServiceUnavailable if the state has no such list.
+    pub(crate) fn encode(&self, state: &State) -> Result<Plaintext, ApiError> {
+        let list = Parent::SignOutList(state.sign_out_list().ok_or(ErrorCode::ServiceUnavailable)?);
+        let parents = self.parents.iter().chain(Some(&list).filter(|list| !self.parents.contains(list)));
+        let mut lines = vec![self.since.to_string(), self.access_key.as_ref().map_or("", |id| id.as_str()).to_owned()];
+        lines.extend(parents.map(encode_parent));
+        Ok(Plaintext::new(lines.join("\n").into_bytes()))
+    }
+
+    /// Returns `None` for anything that [`Self::encode`] does not write, including a parent of an unknown kind.
+    pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
+        let mut lines = str::from_utf8(bytes).ok()?.split('\n');
+        let (since, access_key) = (lines.next()?.parse().ok()?, AccessKeyId::parse(lines.next()?));
+        Some(Self { since, access_key, parents: lines.map(decode_parent).collect::<Option<_>>()? })
+    }
+}
+
+fn encode_parent(parent: &Parent) -> String {
+    match parent {
+        Parent::AccessKey(id) => format!("key {}", id.as_str()),
+        Parent::UnknownAccessKey(user) => format!("key-of {user}"),
+        Parent::Password(user) => format!("password {user}"),
+        Parent::Certificate(uri) => format!("certificate {uri}"),
+        Parent::MfaDevice { serial, enabled_at } => format!("mfa {} {serial}", enabled_at.as_millis()),
+        Parent::User(id) => format!("user {id}"),
+        Parent::Role(id) => format!("role {id}"),
+        Parent::SignOutList(list) => format!("list {list}"),
+    }
+}
+
+fn decode_parent(line: &str) -> Option<Parent> {
+    Some(match line.split_once(' ')? {
+        ("key", id) => Parent::AccessKey(AccessKeyId::parse(id)?),
+        ("key-of", user) => Parent::UnknownAccessKey(UniqueId::parse(user)?),
+        ("password", user) => Parent::Password(UniqueId::parse(user)?),
+        ("certificate", uri) => Parent::Certificate(uri.into()),
+        ("mfa", device) => {
+            let (millis, serial) = device.split_once(' ')?;
+            Parent::MfaDevice { serial: serial.into(), enabled_at: Timestamp::from_millis(millis.parse().ok()?) }
+        }
+        ("user", id) => Parent::User(UniqueId::parse(id)?),
+        ("role", id) => Parent::Role(UniqueId::parse(id)?),
+        ("list", list) => Parent::SignOutList(list.parse().ok()?),
+        _ => return None,
+    })
+}

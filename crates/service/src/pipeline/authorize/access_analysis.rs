@@ -1,0 +1,132 @@
+//! The conditions on which a principal has access to a secret, from the layers that [`decide`](super::decide) weighs.
+//!
+//! An action that needs the KMS key of the secret is subject to the conditions of that key too.
+
+use policy::{Access, Context, Kind, Layer, Layers, Named, Policy, ResourceLayer, Rule, Subject, SubjectKind};
+use state::{BuiltInPolicy, KeyManager};
+use types::AccountId;
+
+use super::explain::{keys_of, may_quote_policy, shared_keys};
+use super::{
+    Action, Granted, Grantee, Object, condition_keys, cross_account, is_granted, is_granted_to, is_unlimited,
+    key_via_secrets, layers, named, resource_layer, subject,
+};
+use crate::pipeline::View;
+use crate::secrets::KeyUse;
+
+const AS_ROOT: &str = "root of the account";
+
+/// The terms on which a principal is allowed.
+pub(crate) struct Terms {
+    /// Conditions that a request must meet; empty if every request is allowed.
+    pub(crate) conditions: Vec<String>,
+    /// The statement that allows it, in words.
+    pub(crate) reason: String,
+}
+
+/// The terms of the view's principal; `None` if it is never allowed. `asker` is the view of the caller.
+pub(crate) fn terms(asker: &View<'_>, view: &View<'_>, action: Action, object: &Object<'_>) -> Option<Terms> {
+    let mut terms = terms_on(view, action, object)?;
+    for used in keys_of(view, action, object).iter().filter(|used| used.key.manager == KeyManager::Customer) {
+        let of_key = terms_on(view, used.action, &key_via_secrets(used.key, &used.context, view))?;
+        terms.add_key(asker, used, of_key.conditions);
+    }
+    Some(terms)
+}
+
+impl Terms {
+    /// Adds the conditions on which a key may be used. They quote its policy, which the caller may be unable to read.
+    fn add_key(&mut self, asker: &View<'_>, used: &KeyUse<'_>, mut conditions: Vec<String>) {
+        let (id, action) = (used.key.id, used.action.name());
+        if !conditions.is_empty() && !may_quote_policy(asker, used) {
+            conditions = vec![format!("the request meets the conditions for {action} on KMS key {id}")];
+        }
+        conditions.extend((!used.key.is_enabled()).then(|| format!("KMS key {id} is enabled again")));
+        for condition in conditions {
+            if !self.conditions.contains(&condition) {
+                self.conditions.push(condition);
+            }
+        }
+    }
+}
+
+/// The terms on one object.
+fn terms_on(view: &View<'_>, action: Action, object: &Object<'_>) -> Option<Terms> {
+    if cross_account::denied(view, action, object, None).is_some() {
+        return None;
+    } else if is_unlimited(view, action, object) {
+        return Some(Terms { conditions: Vec::new(), reason: AS_ROOT.to_owned() });
+    }
+    let arn = view.principal.arn();
+    let subject = subject(&view.principal, &arn)?;
+    let policies = view.state().principal_policies(&view.principal).unwrap_or_default();
+    let (identity, resource) = (named(&policies.identity), resource_layer(view, object));
+    let (layers, context) = (layers(&identity, &policies, resource.as_ref()), shared_keys(view, action, object));
+    let layers = Layers { granted: is_granted(view, action, object) == Granted::Yes, ..layers };
+    policy::access(&subject, (action.name(), object.arn()), (&context, depends_on_request), &layers).map(told)
+}
+
+/// The terms that a secret's policy sets for a principal of another account, as if that account allowed it everything.
+/// Nothing is known of that principal, so all conditions but those of time stay open.
+pub(crate) fn terms_of_stranger(
+    view: &View<'_>,
+    action: Action,
+    (object, policy): (&Object<'_>, &Policy),
+    (account, arn): (AccountId, &str),
+) -> Option<Terms> {
+    let kind = if arn.ends_with(":root") { SubjectKind::Root } else { SubjectKind::User { id: None } };
+    let mut context = Context::new();
+    condition_keys::add(&mut context, |keys| keys.of_moment(view.now));
+    let everything = [Named { name: "own policies", policy: BuiltInPolicy::AdministratorAccess.policy() }];
+    let policy = Some(Named { name: super::RESOURCE_POLICY, policy });
+    let resource = Some(ResourceLayer { owner: view.namespace.account, rule: Rule::Ordinary, policy });
+    let layers = Layers { identity: &everything, resource, ..Layers::default() };
+    let subject = Subject { account: Some(account), arn, kind };
+    let access = policy::access(&subject, (action.name(), object.arn()), (&context, |_| true), &layers)?;
+    let mut terms = Terms { conditions: access.conditions, reason: "resource policy".to_owned() };
+    for used in keys_of(view, action, object) {
+        terms.add_key(view, &used, key_conditions_of_stranger(view, &used, &subject)?);
+    }
+    Some(terms)
+}
+
+/// The conditions on which a principal of another account may use a key; `None` if it never may, as with the default
+/// key.
+fn key_conditions_of_stranger(view: &View<'_>, used: &KeyUse<'_>, subject: &Subject<'_>) -> Option<Vec<String>> {
+    let document = used.key.policy.as_ref().filter(|_| used.key.manager == KeyManager::Customer)?;
+    // The subject has no ID, so principals are compared by their ARNs.
+    let written = Policy::parse(document.text(), Kind::Resource).ok()?;
+    let key = key_via_secrets(used.key, &used.context, view);
+    let grantee = || Grantee { names: vec![subject.arn.to_owned()], number: None };
+    let policy = Some(Named { name: super::KEY_POLICY, policy: &written });
+    let layers = Layers {
+        identity: &[Named { name: "own policies", policy: BuiltInPolicy::AdministratorAccess.policy() }],
+        resource: Some(ResourceLayer { owner: used.key.account, rule: Rule::KeyPolicy, policy }),
+        granted: is_granted_to(view, used.action, &key, grantee) == Granted::Yes,
+        ..Layers::default()
+    };
+    let mut context = Context::new();
+    condition_keys::add(&mut context, |keys| keys.of_moment(view.now));
+    let access = policy::access(subject, (used.action.name(), key.arn()), (&context, |_| true), &layers)?;
+    Some(access.conditions)
+}
+
+/// Returns whether a request can bring a key. The tags of a secret and of a principal are the same in all requests,
+/// and so are the keys of KMS when Secrets Manager calls it.
+fn depends_on_request(key: &str) -> bool {
+    let key = key.to_ascii_lowercase();
+    !key.contains(":resourcetag/") && !key.contains(":principaltag/") && !key.starts_with("kms:")
+}
+
+fn told(access: Access<'_>) -> Terms {
+    let reason = access.by.map_or_else(
+        || AS_ROOT.to_owned(),
+        |by| {
+            let name = by.statement.policy.rsplit('/').next().unwrap_or_default();
+            let policy =
+                if by.layer == Layer::Resource { "resource policy".to_owned() } else { format!("policy {name}") };
+            format!("{policy}, statement {}, line {}", by.statement.statement + 1, by.position.line)
+        },
+    );
+    Terms { conditions: access.conditions, reason }
+}

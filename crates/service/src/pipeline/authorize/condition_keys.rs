@@ -1,0 +1,185 @@
+//! The condition keys of a request: its caller, its time and origin, its object, and its own members.
+//!
+//! A key is there only if it has a value: the operators tell a key that is absent from one that is empty.
+
+use std::borrow::Cow;
+
+use jiff::Timestamp as Date;
+use policy::Context;
+use state::EncryptionKey;
+use types::{Principal, Tag, Timestamp};
+
+use super::object::{KeyObject, Object, SecretObject};
+use crate::pipeline::View;
+use crate::pipeline::caller::Caller;
+
+/// The host by which Secrets Manager is known to policies of keys that it uses for a caller.
+const SECRETS_MANAGER: &str = "secretsmanager.amazonaws.com";
+
+/// Collects the condition keys of one request.
+pub(crate) struct Conditions<'c, 'v>(&'c mut Context<'v>);
+
+impl<'c, 'v> Conditions<'c, 'v> {
+    pub(super) const fn new(context: &'c mut Context<'v>) -> Self {
+        Self(context)
+    }
+
+    /// The condition keys of the time of the request.
+    pub(super) fn of_moment(&mut self, now: Timestamp) {
+        self.set_some("aws:CurrentTime", date(now));
+        self.set("aws:EpochTime", (now.as_millis() / 1_000).to_string());
+    }
+
+    /// The condition keys of the connection that the request came by.
+    pub(super) fn of_connection(&mut self, caller: &'v Caller) {
+        self.flag("aws:SecureTransport", true);
+        self.set_some("aws:SourceIp", caller.peer.map(|ip| ip.to_canonical().to_string()));
+        self.set_some("aws:UserAgent", caller.user_agent.as_deref());
+    }
+
+    /// A key with one value.
+    pub(crate) fn set(&mut self, key: &'static str, value: impl Into<Cow<'v, str>>) {
+        self.0.set(key, value);
+    }
+
+    /// A key whose value may be absent.
+    pub(crate) fn set_some(&mut self, key: &'static str, value: Option<impl Into<Cow<'v, str>>>) {
+        if let Some(value) = value {
+            self.0.set(key, value);
+        }
+    }
+
+    /// A key of type Bool.
+    pub(crate) fn flag(&mut self, key: &'static str, value: bool) {
+        self.0.set(key, if value { "true" } else { "false" });
+    }
+
+    /// A key with several values; without any it is absent.
+    pub(crate) fn set_many(&mut self, key: &'static str, values: impl IntoIterator<Item = impl Into<Cow<'v, str>>>) {
+        self.0.set_many(key, values);
+    }
+
+    /// `aws:RequestTag/KEY` and `aws:TagKeys` of the tags that a request sets.
+    pub(crate) fn request_tags(&mut self, tags: &'v [Tag]) {
+        for tag in tags {
+            self.0.set(format!("aws:RequestTag/{}", tag.key), &*tag.value);
+        }
+        self.0.set_many("aws:TagKeys", tags.iter().map(|tag| &*tag.key));
+    }
+
+    /// A key of an identity provider's issuer.
+    pub(crate) fn set_of(&mut self, issuer: &str, key: &str, value: impl Into<Cow<'v, str>>) {
+        self.0.set(format!("{issuer}:{key}"), value);
+    }
+
+    /// A key for each tag, behind that prefix.
+    pub(crate) fn tags(&mut self, prefix: &str, tags: &'v [Tag]) {
+        for tag in tags {
+            self.0.set(format!("{prefix}{}", tag.key), &*tag.value);
+        }
+    }
+}
+
+/// The condition keys of a request on an object, but for those that the request itself has.
+pub(super) fn of<'v>(view: &'v View<'_>, object: &'v Object<'v>) -> Context<'v> {
+    let mut context = Context::with_capacity(32);
+    let mut conditions = Conditions(&mut context);
+    of_caller(&mut conditions, view);
+    match object {
+        Object::Any | Object::Nothing => {}
+        Object::Role(role) => conditions.tags("aws:ResourceTag/", role.role.map_or(&[], |role| role.tags.as_slice())),
+        Object::Secret(secret) => of_secret(&mut conditions, secret, view),
+        Object::Key(key) => of_key(&mut conditions, key, view),
+        Object::Topic { topic, .. } => conditions.tags("aws:ResourceTag/", &topic.terms.tags),
+        Object::Named { tags, .. } => conditions.tags("aws:ResourceTag/", tags),
+    }
+    context
+}
+
+/// Adds what the request itself says.
+pub(super) fn add<'v>(context: &mut Context<'v>, from: impl FnOnce(&mut Conditions<'_, 'v>)) {
+    from(&mut Conditions(context));
+}
+
+fn of_caller<'v>(conditions: &mut Conditions<'_, 'v>, view: &'v View<'_>) {
+    conditions.of_moment(view.now);
+    conditions.of_connection(view.caller);
+    conditions.set("aws:RequestedRegion", view.namespace.region.as_str());
+    conditions.flag("aws:PrincipalIsAWSService", false);
+    conditions.set_some("aws:PrincipalAccount", view.principal.account().map(|account| account.to_string()));
+    match &view.principal {
+        Principal::Root(account) => {
+            conditions.set("aws:PrincipalType", "Account");
+            conditions.set("aws:PrincipalArn", view.principal.arn());
+            conditions.set("aws:userid", account.to_string());
+        }
+        Principal::User(user) => {
+            conditions.set("aws:PrincipalType", "User");
+            conditions.set("aws:PrincipalArn", view.principal.arn());
+            conditions.set("aws:userid", user.id.as_str());
+            conditions.set("aws:username", user.name.as_str());
+        }
+        Principal::Session(session) => {
+            conditions.set("aws:PrincipalType", "AssumedRole");
+            conditions.set("aws:PrincipalArn", session.role_arn());
+            conditions.set("aws:userid", format!("{}:{}", session.role.as_str(), session.session));
+        }
+        Principal::System => {}
+    }
+    for tag in super::tags_of(view) {
+        conditions.0.set(format!("aws:PrincipalTag/{}", tag.key), &*tag.value);
+    }
+    super::sessions::of_session(conditions, view);
+}
+
+/// A moment as policies write it.
+pub(super) fn date(at: Timestamp) -> Option<String> {
+    let seconds = i64::try_from(at.as_millis() / 1_000).ok()?;
+    Date::from_second(seconds).ok().map(|date| date.to_string())
+}
+
+fn of_secret<'v>(conditions: &mut Conditions<'_, 'v>, object: &'v SecretObject<'v>, view: &'v View<'_>) {
+    conditions.set("secretsmanager:SecretId", &*object.arn);
+    let Some(secret) = object.secret else { return };
+    let tags = secret.tags.as_deref().unwrap_or_default();
+    conditions.tags("secretsmanager:ResourceTag/", tags);
+    conditions.tags("aws:ResourceTag/", tags);
+    let primary = view.state().primary_region(secret).unwrap_or(&secret.namespace.region);
+    conditions.set("secretsmanager:SecretPrimaryRegion", primary.as_str());
+    let function = secret.rotation.as_ref().map(|rotation| &*rotation.function);
+    conditions.set_some("secretsmanager:resource/AllowRotationLambdaArn", function);
+}
+
+fn of_key<'v>(conditions: &mut Conditions<'_, 'v>, object: &'v KeyObject<'v>, view: &'v View<'_>) {
+    conditions.set_some("kms:CallerAccount", view.principal.account().map(|account| account.to_string()));
+    if object.is_via_secrets {
+        // The service of that region asks for it, and that is another one where a replica's key is used.
+        let region = object.key.and_then(|key| key.region.as_ref()).unwrap_or(&view.namespace.region);
+        conditions.set("kms:ViaService", format!("secretsmanager.{region}.amazonaws.com"));
+        conditions.flag("aws:ViaAWSService", true);
+        conditions.set_many("aws:CalledVia", [SECRETS_MANAGER]);
+        conditions.set("aws:CalledViaFirst", SECRETS_MANAGER);
+        conditions.set("aws:CalledViaLast", SECRETS_MANAGER);
+    } else {
+        conditions.flag("aws:ViaAWSService", false);
+    }
+    for (key, value) in object.context.into_iter().flatten() {
+        conditions.0.set(format!("kms:EncryptionContext:{key}"), value.as_str());
+    }
+    let context_keys = object.context.into_iter().flatten().map(|(key, _)| key.as_str());
+    conditions.set_many("kms:EncryptionContextKeys", context_keys);
+    conditions.set_some("kms:RequestAlias", object.alias.map(|alias| alias.as_str()));
+    if let Some(key) = object.key {
+        of_found_key(conditions, key, view);
+    }
+}
+
+fn of_found_key<'v>(conditions: &mut Conditions<'_, 'v>, key: &'v EncryptionKey, view: &'v View<'_>) {
+    conditions.set("kms:KeySpec", "SYMMETRIC_DEFAULT");
+    conditions.set("kms:KeyUsage", "ENCRYPT_DECRYPT");
+    conditions.set("kms:KeyOrigin", "AWS_KMS");
+    conditions.flag("kms:MultiRegion", false);
+    conditions.tags("aws:ResourceTag/", &key.tags);
+    let aliases = view.state().aliases_of(&key.id, None).map(|alias| alias.name.as_str());
+    conditions.set_many("kms:ResourceAliases", aliases);
+}

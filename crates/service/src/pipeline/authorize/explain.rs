@@ -1,0 +1,176 @@
+//! Explanations of decisions: the same layers, objects and condition keys that [`decide`](super::decide) weighs, with
+//! all findings.
+//!
+//! A question is answered from the state at hand, as if another principal had made the request. The caller needs the
+//! permission to simulate, and the permission to read the policy of the object, since an answer quotes both.
+//!
+//! An action that needs the KMS key of a secret is explained as allowed only if the key allows it too.
+
+use policy::{Context, Explanation, Layer, Layers, Outcome, Scope};
+use state::KeyManager;
+use types::{ApiError, ErrorCode};
+
+use super::{
+    Action, Granted, Object, SecretObject, condition_keys, cross_account, is_granted, is_unlimited, key_via_secrets,
+    layers, must_be_allowed, named, resource_layer, subject,
+};
+use crate::iam::messages::{ExplainDecisionOutput, ExplainedStatement, Position};
+use crate::pipeline::View;
+use crate::secrets::{KeyUse, key_uses};
+
+/// Explains the answer that the principal of the view would get. `given` are the condition keys that the request would
+/// have; they replace the ones that the cluster fills in by itself. `asker` is the view of the caller.
+///
+/// # Errors
+/// InternalService for a principal that makes no requests.
+pub(crate) fn explain(
+    asker: &View<'_>,
+    view: &View<'_>,
+    action: Action,
+    object: &Object<'_>,
+    given: &[(String, Vec<String>)],
+) -> Result<ExplainDecisionOutput, ApiError> {
+    let is_allowed = |explained: &ExplainDecisionOutput| explained.decision == Outcome::Allow.eval_decision();
+    let mut explained = explain_one(view, action, object, given)?;
+    if !is_allowed(&explained) {
+        return Ok(explained);
+    }
+    for used in keys_of(view, action, object).iter().filter(|used| used.key.manager == KeyManager::Customer) {
+        let key = key_via_secrets(used.key, &used.context, view);
+        let (of_key, arn) = (explain_one(view, used.action, &key, given)?, key.arn().unwrap_or_default());
+        if !is_allowed(&of_key) {
+            let needed = format!("{} on the secret's KMS key {arn}", used.action.name());
+            let reason = format!("because it needs {needed}, which is denied {}", of_key.reason);
+            return Ok(match may_quote_policy(asker, used) {
+                true => ExplainDecisionOutput { reason, ..of_key },
+                false => ExplainDecisionOutput {
+                    decision: of_key.decision,
+                    layer: of_key.layer,
+                    needed: vec![needed],
+                    ..without_policies(Outcome::ImplicitDeny, Layer::Resource, reason)
+                },
+            });
+        }
+        if !used.key.is_enabled() {
+            explained.reason.push_str(&format!("; but the request fails while the KMS key {arn} is not enabled"));
+            break;
+        }
+    }
+    Ok(explained)
+}
+
+/// The uses of KMS keys that an action on an object needs.
+pub(super) fn keys_of<'v>(view: &'v View<'_>, action: Action, object: &Object<'_>) -> Vec<KeyUse<'v>> {
+    match object {
+        Object::Secret(SecretObject { secret: Some(secret), .. }) => key_uses(action, secret, view.state()),
+        _ => Vec::new(),
+    }
+}
+
+/// Returns whether the caller may see the policy of a key.
+pub(super) fn may_quote_policy(asker: &View<'_>, used: &KeyUse<'_>) -> bool {
+    let key = Object::Key(super::KeyObject::found(used.key, asker));
+    must_be_allowed(asker, Action::GetKeyPolicy, &key, None).is_ok()
+}
+
+/// The scope of an action that the given condition keys name.
+fn given_scope(action: Action, given: &[(String, Vec<String>)]) -> Option<Scope> {
+    let (_, values) = given.iter().rfind(|(key, _)| key.eq_ignore_ascii_case(Scope::KEY))?;
+    Scope::ALL.iter().copied().find(|scope| scope.action() == action && values.iter().any(|name| name == scope.name()))
+}
+
+/// Explains the decision on one object.
+fn explain_one(
+    view: &View<'_>,
+    action: Action,
+    object: &Object<'_>,
+    given: &[(String, Vec<String>)],
+) -> Result<ExplainDecisionOutput, ApiError> {
+    let in_scope = || cross_account::denied_in_scope(view, action, given_scope(action, given));
+    if let Some(denied) = cross_account::denied(view, action, object, None).or_else(in_scope) {
+        return Ok(without_policies(Outcome::ImplicitDeny, denied.decision.layer, denied.error.message.into_owned()));
+    }
+    if is_unlimited(view, action, object) {
+        let reason = "because the root of the account has every permission on what is its own";
+        return Ok(without_policies(Outcome::Allow, Layer::Root, reason.to_owned()));
+    }
+    let arn = view.principal.arn();
+    let subject = subject(&view.principal, &arn).ok_or(ErrorCode::InternalService)?;
+    let mut context = shared_keys(view, action, object);
+    for (key, values) in given {
+        context.remove(key);
+        context.set_many(key.as_str(), values.iter().map(String::as_str));
+    }
+    let policies = view.state().principal_policies(&view.principal).unwrap_or_default();
+    let (identity, resource) = (named(&policies.identity), resource_layer(view, object));
+    let layers = layers(&identity, &policies, resource.as_ref());
+    let explain = |layers| policy::explain(&subject, action.name(), object.arn(), &context, layers);
+    let by_policies = explain(&layers);
+    if by_policies.decision.effect != Outcome::ImplicitDeny || is_granted(view, action, object) != Granted::Yes {
+        return Ok(told(&by_policies, action));
+    }
+    Ok(told(&explain(&Layers { granted: true, ..layers }), action))
+}
+
+/// The condition keys that all requests of the view's principal have.
+pub(super) fn shared_keys<'v>(view: &'v View<'_>, action: Action, object: &'v Object<'v>) -> Context<'v> {
+    let mut context = condition_keys::of(view, object);
+    // These keys belong to the caller that asks.
+    context.remove("aws:SourceIp");
+    context.remove("aws:UserAgent");
+    if action == Action::GetSecretValue {
+        context.set("secretsmanager:VersionStage", "AWSCURRENT");
+    }
+    context
+}
+
+/// An answer on which no policy had a say.
+fn without_policies(outcome: Outcome, layer: Layer, reason: String) -> ExplainDecisionOutput {
+    ExplainDecisionOutput {
+        decision: outcome.eval_decision(),
+        layer: layer.described(),
+        reason,
+        decided_by: None,
+        matched: Vec::new(),
+        near_misses: Vec::new(),
+        missing_context_values: Vec::new(),
+        needed: Vec::new(),
+    }
+}
+
+pub(super) fn told(why: &Explanation<'_>, action: Action) -> ExplainDecisionOutput {
+    let statement = |layer: Layer, of: &policy::Cause<'_>, effect, position: policy::Position, because: &[String]| {
+        ExplainedStatement {
+            layer: layer.described(),
+            policy: of.policy.to_owned(),
+            number: of.statement + 1,
+            sid: of.sid.map(str::to_owned),
+            effect,
+            position: Position { line: position.line, column: position.column },
+            because: because.to_vec(),
+        }
+    };
+    let applies = |matched: &policy::Matched<'_>| {
+        let effect = match matched.effect {
+            policy::Effect::Allow => "Allow",
+            policy::Effect::Deny => "Deny",
+        };
+        statement(matched.layer, &matched.statement, effect, matched.position, &[])
+    };
+    let decision = &why.decision;
+    let decides =
+        |matched: &&policy::Matched<'_>| matched.layer == decision.layer && Some(matched.statement) == decision.cause;
+    let near = why.near_misses.iter();
+    ExplainDecisionOutput {
+        decision: decision.effect.eval_decision(),
+        layer: decision.layer.described(),
+        reason: decision.reason(action.name()),
+        decided_by: why.matched.iter().find(decides).map(applies),
+        matched: why.matched.iter().map(applies).collect(),
+        near_misses: near
+            .map(|near| statement(near.layer, &near.statement, "Allow", near.position, &near.because))
+            .collect(),
+        missing_context_values: why.missing_keys.clone(),
+        needed: why.needed.clone(),
+    }
+}

@@ -1,0 +1,98 @@
+//! Authorization rules for roles and sessions.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use state::Role;
+use types::{AccountId, ApiError, ErrorCode};
+
+use super::object::Object;
+use super::{Action, Conditions, Target, also_allowed};
+use crate::pipeline::View;
+
+const NEEDS_MFA: &str = "A session that was begun without an MFA code may not call IAM.";
+const NO_CONSOLE: &str = "A session that was begun without an MFA code may not sign in to the console.";
+const NOT_IN_SESSION: &str = "A session of GetSessionToken may call AssumeRole and GetCallerIdentity only of STS.";
+
+/// A role that a caller wants to assume.
+#[derive(Debug)]
+pub(crate) struct RoleObject<'v> {
+    /// The ARN as the caller wrote it.
+    pub(crate) arn: Cow<'v, str>,
+    /// The role; absent if there is none.
+    pub(crate) role: Option<&'v Arc<Role>>,
+}
+
+impl<'v> RoleObject<'v> {
+    pub(crate) fn of(arn: &'v str, view: &'v View<'_>) -> Self {
+        Self { arn: Cow::Borrowed(arn), role: view.state().role_of_arn(arn) }
+    }
+
+    /// The account whose policies can open it to others.
+    pub(super) fn owner(&self, caller: AccountId) -> AccountId {
+        let named = || self.arn.split(':').nth(4)?.parse().ok();
+        self.role.map(|role| role.account).or_else(named).unwrap_or(caller)
+    }
+}
+
+/// Refuses operations that AWS never allows with the credentials of GetSessionToken, whatever the policies say.
+///
+/// # Errors
+/// AccessDenied.
+pub(super) fn must_fit_session(view: &View<'_>, action: Action) -> Result<(), ApiError> {
+    let Some(session) = view.session.as_ref().filter(|session| session.is_of_long_term_credentials()) else {
+        return Ok(());
+    };
+    let text = match action.name().split_once(':') {
+        // As on AWS, a person who has signed in to the console may call IAM.
+        Some(("iam", _)) if session.mfa.is_none() && session.console.is_none() => NEEDS_MFA,
+        // Otherwise a link would be the way around that rule.
+        Some(("signin", _)) if session.mfa.is_none() && session.console.is_none() => NO_CONSOLE,
+        Some(("sts", "AssumeRole" | "GetCallerIdentity" | "TagSession" | "SetSourceIdentity")) => return Ok(()),
+        Some(("sts", _)) => NOT_IN_SESSION,
+        _ => return Ok(()),
+    };
+    Err(ApiError::new(ErrorCode::AccessDenied, text))
+}
+
+/// The condition keys that only who calls in a session has.
+pub(super) fn of_session<'v>(conditions: &mut Conditions<'_, 'v>, view: &'v View<'_>) {
+    let Some(session) = &view.session else { return };
+    conditions.set_some("aws:TokenIssueTime", super::condition_keys::date(session.begun));
+    conditions.flag("aws:MultiFactorAuthPresent", session.mfa.is_some());
+    let age = session.mfa.map(|at| view.now.since(at).as_secs().to_string());
+    conditions.set_some("aws:MultiFactorAuthAge", age);
+    conditions.set_some("aws:SourceIdentity", session.source_identity.as_deref());
+    if let Some(federation) = &session.federation {
+        conditions.set("aws:FederatedProvider", &*federation.provider);
+        conditions.set_of(&federation.issuer, "sub", &*federation.subject);
+        conditions.set_of(&federation.issuer, "aud", &*federation.audience);
+    }
+}
+
+/// A request to enter the console. It needs no Allow, but an explicit Deny refuses it.
+pub(crate) struct ConsoleAccess;
+
+impl Target for ConsoleAccess {
+    fn resource(&self) -> Option<&str> {
+        None
+    }
+
+    fn object<'v>(&'v self, _: &'v View<'_>) -> Object<'v> {
+        Object::Any
+    }
+}
+
+/// Rejects the requests of a console session while a policy denies its principal `signin:ConsoleLogin`.
+///
+/// # Errors
+/// UnrecognizedClient, which sends the browser to the sign-in page.
+pub(crate) fn must_be_admitted(view: &View<'_>) -> Result<(), ApiError> {
+    if view.session.as_ref().is_none_or(|session| session.console.is_none()) {
+        return Ok(());
+    }
+    also_allowed(view, Action::ConsoleLogin, &ConsoleAccess).map_err(|error| match error.code {
+        ErrorCode::AccessDenied => ApiError::new(ErrorCode::UnrecognizedClient, error.message),
+        _ => error,
+    })
+}

@@ -1,0 +1,571 @@
+//! The door: every request goes throttle -> authenticate -> shape -> authorize -> act -> record, and there is no other
+//! way in.
+
+pub(crate) mod audit;
+pub(crate) mod authenticate;
+pub(crate) mod authorize;
+pub(crate) mod budget;
+pub(crate) mod caller;
+pub(crate) mod consistency;
+mod context;
+pub(crate) mod egress;
+mod extensions;
+pub(crate) mod intake;
+mod key_cache;
+pub(crate) mod macros;
+pub(crate) mod replicated;
+pub(crate) mod request_id;
+pub(crate) mod resource_id;
+mod simple_write;
+pub(crate) mod throttle;
+mod use_case;
+pub(crate) mod validate;
+pub(crate) mod vault;
+
+use std::any::Any;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use api::Operation;
+use consensus::{Clock, NoQuorum, Proposal, ProposeError, Published};
+use key_service::Barrier;
+use state::{Command, Outcome, Refusal, State};
+use types::{ApiError, ErrorCode, Namespace, Principal, ProposalId, Region, Timestamp, limits};
+
+use audit::{IS_AUDITED, OpenRecord, Recorder, Recording};
+use authenticate::access_key_usage::KeyUses;
+use authenticate::{Authenticator, Proved};
+use authorize::{Action, authorize_any, must_be_admitted, rests_on_tags};
+use budget::Work;
+use caller::{Answer, Caller, Credential};
+use consistency::{Relaxation, RelaxedReads, consistency};
+pub(crate) use context::{View, deadline, not_on_a_replica};
+pub(crate) use extensions::Extensions;
+use replicated::Replicated;
+pub(crate) use simple_write::{Change, SimpleWrite};
+use throttle::{ServiceLimits, Throttle, Turn};
+pub(crate) use use_case::{Call, DynRead, DynUseCase, DynWrite, Plan, Read, UseCase, Write};
+use vault::Vault;
+
+const SEALED: &str = "The node is sealed.";
+const KEEPS_CHANGING: &str = "What the request is about keeps changing. Nothing was changed.";
+
+/// All that stands between a front and the state.
+pub(crate) struct Door<R> {
+    pub(crate) replicated: R,
+    pub(crate) regions: Vec<Region>,
+    pub(crate) clock: Arc<dyn Clock>,
+    barrier: Arc<Barrier>,
+    pub(crate) authenticator: Authenticator,
+    vault: Vault,
+    pub(crate) key_uses: Arc<KeyUses>,
+    pub(crate) recording: Recording,
+    pub(crate) throttle: Throttle,
+    pub(crate) relaxed_reads: RelaxedReads,
+    /// Reports whether an operator has sealed the node.
+    pub(crate) is_sealed: Box<dyn Fn() -> bool + Send + Sync>,
+    pub(crate) extensions: Extensions,
+}
+
+impl<R> Door<R> {
+    /// The runtime state of a feature.
+    pub(crate) fn extension<T: Any>(&self) -> &T {
+        self.extensions.get()
+    }
+}
+
+impl<R: Replicated> Door<R> {
+    pub(crate) fn new(
+        replicated: R,
+        barrier: Arc<Barrier>,
+        regions: Vec<Region>,
+        clock: Arc<dyn Clock>,
+        recorder: Arc<dyn Recorder>,
+        limits: ServiceLimits,
+        relaxed_reads: RelaxedReads,
+    ) -> Self
+    where
+        R: Clone + 'static,
+    {
+        let authenticator = Authenticator::new(barrier.clone());
+        let vault = Vault::new(barrier.clone());
+        let key_uses = KeyUses::new(replicated.clone());
+        let state = replicated.clone();
+        let recording = Recording::new(recorder, clock.clone(), &regions, move || state.local_state());
+        let throttle = Throttle::new(limits);
+        Self {
+            replicated,
+            regions,
+            clock,
+            barrier,
+            authenticator,
+            vault,
+            key_uses,
+            recording,
+            throttle,
+            relaxed_reads,
+            is_sealed: Box::new(|| false),
+            extensions: Extensions::default(),
+        }
+    }
+
+    /// Barrier that seals this node's own proposals.
+    pub(crate) fn barrier(&self) -> &Barrier {
+        &self.barrier
+    }
+
+    /// The same barrier, for work that outlasts a request.
+    pub(crate) fn shared_barrier(&self) -> Arc<Barrier> {
+        self.barrier.clone()
+    }
+
+    pub(crate) const fn vault(&self) -> &Vault {
+        &self.vault
+    }
+
+    /// Drops what was opened of keys that may not be used any more, those of access too.
+    pub(crate) fn forget_unusable(&self, state: &State) {
+        self.vault.forget_unusable(state);
+        self.authenticator.forget_unusable(state);
+    }
+
+    /// Lets a request in, for as long as the answer is kept.
+    ///
+    /// # Errors
+    /// Throttling after too many failures, ServiceUnavailable when too much is in flight, or the node has been sealed.
+    pub(crate) fn enter(&self, caller: &Caller) -> Result<Turn<'_>, ApiError> {
+        if (self.is_sealed)() {
+            return Err(ApiError::new(ErrorCode::ServiceUnavailable, SEALED));
+        }
+        self.throttle.enter(caller, || self.knows(caller))
+    }
+
+    /// Tells whether this node's own state has the credential. Nothing is proved by that.
+    fn knows(&self, caller: &Caller) -> bool {
+        self.authenticator.knows(&caller.credential, &self.replicated.local_state().state)
+    }
+
+    /// Has a request written down before its caller is proved, if this node knows the credential.
+    fn begin(&self, caller: &Caller, call: &mut dyn DynUseCase, record: &mut OpenRecord<'_>) {
+        if !IS_AUDITED || !self.recording.trail.has_beginnings() {
+            return;
+        }
+        let published = self.replicated.local_state();
+        if self.authenticator.knows(&caller.credential, &published.state) {
+            call.show(record);
+            record.begin(self.authenticator.claimed(&caller.credential, &published.state));
+        }
+    }
+
+    /// The answer to a request that names no principal.
+    pub(crate) fn nameless(&self, peer: Option<IpAddr>, error: ApiError) -> ApiError {
+        self.throttle.nameless(peer, error)
+    }
+
+    pub(crate) fn open_record<'a>(&'a self, action: Action, caller: &'a Caller) -> OpenRecord<'a> {
+        OpenRecord::new(&self.recording, action, caller)
+    }
+
+    /// Runs a reading use case as a test asks for it.
+    #[cfg(test)]
+    pub(crate) async fn read<U: Read>(&self, caller: &Caller, input: U::Input) -> Result<Answer<U::Output>, ApiError> {
+        let mut call = Call::<U>::new(input);
+        let answer = self.run_read(caller, &mut call).await?;
+        call.answered(answer)
+    }
+
+    /// Runs a writing use case.
+    pub(crate) async fn write<U: Write>(
+        &self,
+        caller: &Caller,
+        input: U::Input,
+    ) -> Result<Answer<U::Output>, ApiError> {
+        let mut call = Call::<U>::new(input);
+        let answer = self.run_write(caller, &mut call).await?;
+        call.answered(answer)
+    }
+
+    /// Lets a use case read one state that has passed the barrier, the data excepted that may be older.
+    ///
+    /// # Correctness
+    /// A relaxed read is authenticated and authorized on a state that is as fresh as that of any other read.
+    pub(crate) async fn run_read(&self, caller: &Caller, call: &mut dyn DynRead) -> Result<Answer<()>, ApiError> {
+        let mut record = self.open_record(call.action(), caller).of_operation(call.operation());
+        let result = self.read_recorded(caller, call, &mut record).await;
+        if let (Ok(answer), Some(output)) = (&result, call.output()) {
+            record.answered(output, answer.applied_index);
+        }
+        record.end(result).await
+    }
+
+    /// Runs a read under a record that the caller opens and ends.
+    pub(crate) async fn read_recorded(
+        &self,
+        caller: &Caller,
+        call: &mut dyn DynRead,
+        record: &mut OpenRecord<'_>,
+    ) -> Result<Answer<()>, ApiError> {
+        let _turn = self.enter(caller)?;
+        if record.may_give_secrets() {
+            self.begin(caller, call, record);
+        }
+        let relaxation = match call.may_be_relaxed() {
+            true => self.relaxed_reads.relaxation(caller),
+            false => consistency(caller).map(|_| None),
+        };
+        let (view, age) = match relaxation {
+            Ok(Some(Relaxation::Stale { max_age })) => {
+                let (view, age) = self.stale_view(caller, max_age, record).await?;
+                (view, Some(age))
+            }
+            // A lease would spare nothing that identity does not need in any case. And a caller is known before
+            // it is told an error.
+            Ok(Some(Relaxation::Lease) | None) | Err(_) => (self.view_past_barrier(caller, record).await?, None),
+        };
+        self.throttle.charge(&view.principal, caller.arrived)?;
+        let relaxation = relaxation?;
+        let action = call.action();
+        call.parse(&view.namespace, record)?;
+        let mut view = view.abroad(action, call.target()?).unwrap_or(view);
+        let mut age = age;
+        if age.is_some() && rests_on_tags(&view, call.target()?) {
+            // To others tags are data, which may be old; here they decide what the caller is to the secret.
+            let newer = self.view_past_barrier(caller, record).await?;
+            (view, age) = (newer.abroad(action, call.target()?).unwrap_or(newer), None);
+        }
+        if let Some(relaxation) = relaxation {
+            authorize_any(&view, relaxation.action(), call.target()?, &mut record.decision)?;
+        }
+        call.act(&view, &mut record.decision).await?;
+        Ok(Answer { output: (), applied_index: view.published.applied_index, age })
+    }
+
+    /// Lets a use case write.
+    ///
+    /// # Correctness
+    /// It plans on this node's own state, which may be behind. That is safe because `apply` refuses a command whose
+    /// grounds have changed since `decided_at`, and because a refusal, or an answer without a command, is only given
+    /// on a state that has passed the barrier.
+    pub(crate) async fn run_write(&self, caller: &Caller, call: &mut dyn DynWrite) -> Result<Answer<()>, ApiError> {
+        let mut record = self.open_record(call.action(), caller).of_operation(call.operation());
+        let result = self.write_recorded(caller, call, &mut record).await;
+        if let (Ok(answer), Some(output)) = (&result, call.output()) {
+            record.answered(output, answer.applied_index);
+        }
+        record.end(result).await
+    }
+
+    /// Runs a writing use case as the last part of a request whose record is already open.
+    pub(crate) async fn write_within<U: Write>(
+        &self,
+        caller: &Caller,
+        input: U::Input,
+        record: &mut OpenRecord<'_>,
+    ) -> Result<Answer<U::Output>, ApiError> {
+        let mut call = Call::<U>::new(input);
+        let answer = self.write_recorded(caller, &mut call, record).await?;
+        let answer = call.answered(answer)?;
+        record.answered(&answer.output, answer.applied_index);
+        Ok(answer)
+    }
+
+    /// Runs a write under a record that the caller opens and ends.
+    pub(crate) async fn write_recorded(
+        &self,
+        caller: &Caller,
+        call: &mut dyn DynWrite,
+        record: &mut OpenRecord<'_>,
+    ) -> Result<Answer<()>, ApiError> {
+        let _turn = self.enter(caller)?;
+        record.must_be_recordable()?;
+        self.begin(caller, call, record);
+        record.hasten().await;
+        let (mut view, mut past_barrier) = match self.view(caller, self.replicated.local_state(), record) {
+            // `apply` knows which policies look at tags, but for those that a session was begun with.
+            // Nor does it know of signing out.
+            Ok(view) if !view.session_rests_on_tags() && !matches!(caller.credential, Credential::Console(_)) => {
+                (view, false)
+            }
+            // Or the caller may be newer than this node's state.
+            Ok(_) | Err(_) => (self.view_past_barrier(caller, record).await?, true),
+        };
+        self.throttle.charge(&view.principal, caller.arrived)?;
+        // A write has no use for one, and yet it must not be misspelt.
+        consistency(caller)?;
+        call.parse(&view.namespace, record)?;
+
+        for _ in 0..limits::DECISIONS_PER_REQUEST {
+            let abroad = view.abroad(call.action(), call.target()?);
+            let here = abroad.as_ref().unwrap_or(&view);
+            let refusal = match call.plan(here, &mut record.decision) {
+                Ok(Plan::Propose(command)) => match self.propose(here, command).await? {
+                    (Ok(applied), applied_index) => {
+                        let newer = match call.answers_from_state() {
+                            true => Some(self.view_of_change(caller, record).await?),
+                            false => None,
+                        };
+                        call.applied(applied, newer.as_ref().unwrap_or(here))?;
+                        return Ok(Answer { output: (), applied_index, age: None });
+                    }
+                    (Err(refusal), _) => Some(refusal),
+                },
+                // Its outcome shows when the request is planned again.
+                Ok(Plan::Prepare(command)) => self.propose(here, command).await?.0.err(),
+                Ok(Plan::Refuse(command, error)) => match self.propose(&view, command).await?.0 {
+                    Ok(_) | Err(Refusal::Api(_)) => return Err(error),
+                    Err(refusal) => Some(refusal),
+                },
+                Ok(Plan::Answer(())) if past_barrier => {
+                    return Ok(Answer { output: (), applied_index: view.published.applied_index, age: None });
+                }
+                Err(error) if past_barrier => return Err(error),
+                // This node may be behind.
+                Ok(Plan::Answer(())) | Err(_) => None,
+            };
+            if let Some(error) = refusal.and_then(|refusal| call.refused(refusal, here)) {
+                return Err(error);
+            }
+            let newer = self.view_past_barrier(caller, record).await?;
+            if newer.namespace != view.namespace {
+                // The request was parsed for another account than the caller now has.
+                break;
+            }
+            view = newer;
+            past_barrier = true;
+        }
+        Err(ApiError::new(ErrorCode::ServiceUnavailable, KEEPS_CHANGING))
+    }
+
+    /// Confirms the sender of a request, before anything large is made of what was sent.
+    ///
+    /// The use case authenticates its caller again, on the state that it answers from. A refusal is recorded where the
+    /// operation is known.
+    ///
+    /// # Errors
+    /// Those of [`Self::enter`] and of authentication; ServiceUnavailable without a quorum, for callers whom this node
+    /// does not know.
+    pub(crate) async fn prove(
+        &self,
+        operation: Option<(&'static Operation, Action)>,
+        caller: &Caller,
+    ) -> Result<(), ApiError> {
+        let result = self.prove_unrecorded(caller).await;
+        match operation {
+            Some((operation, action)) if result.is_err() => {
+                self.open_record(action, caller).of_operation(Some(operation)).end(result).await
+            }
+            _ => result,
+        }
+    }
+
+    async fn prove_unrecorded(&self, caller: &Caller) -> Result<(), ApiError> {
+        let _turn = self.enter(caller)?;
+        let authenticate =
+            |state: &State| self.authenticator.authenticate(&caller.credential, state, self.clock.now()).map(drop);
+        if authenticate(&self.replicated.local_state().state).is_ok() {
+            return Ok(());
+        }
+        // This node may be behind.
+        let published = self.replicated.read_barrier(deadline(caller)).await;
+        let published = published.map_err(no_quorum)?;
+        let result = authenticate(&published.state);
+        if result.as_ref().is_err_and(is_failed_authentication) {
+            self.throttle.failed(caller);
+            self.authenticator.tell_unbound(caller, &published.state);
+        }
+        result
+    }
+
+    /// Refuses a request that no use case can take, with `error`, or with what is wrong with its caller.
+    pub(crate) async fn refuse<T>(
+        &self,
+        operation: &'static Operation,
+        action: Action,
+        caller: &Caller,
+        error: ApiError,
+    ) -> Result<T, ApiError> {
+        let mut record = self.open_record(action, caller).of_operation(Some(operation));
+        let result = self.refuse_recorded(caller, error, &mut record).await;
+        record.end(result).await
+    }
+
+    async fn refuse_recorded<T>(
+        &self,
+        caller: &Caller,
+        error: ApiError,
+        record: &mut OpenRecord<'_>,
+    ) -> Result<T, ApiError> {
+        let _turn = self.enter(caller)?;
+        let view = self.view_past_barrier(caller, record).await?;
+        self.throttle.charge(&view.principal, caller.arrived)?;
+        Err(error)
+    }
+
+    /// Proposes what was planned on `view`, and says what it came to at which log index.
+    pub(crate) async fn propose(&self, view: &View<'_>, command: Command) -> Result<(Outcome, u64), ApiError> {
+        let proposal = Proposal {
+            id: ProposalId::new(view.published.applied_index, key_service::random()),
+            principal: view.principal.clone(),
+            decided_at: view.published.applied_index,
+            command,
+        };
+        let receipt = self.replicated.propose(proposal, view.deadline).await.map_err(not_proposed)?;
+        Ok((receipt.outcome, receipt.index))
+    }
+
+    /// A view that holds what this request has changed.
+    ///
+    /// # Errors
+    /// OutcomeUnknown: that it was changed is certain, what it is now is not.
+    async fn view_of_change<'a>(
+        &'a self,
+        caller: &'a Caller,
+        record: &mut OpenRecord<'_>,
+    ) -> Result<View<'a>, ApiError> {
+        self.view_past_barrier(caller, record).await.map_err(|_| ErrorCode::OutcomeUnknown.into())
+    }
+
+    /// The caller on a state that holds every write acknowledged before now.
+    pub(crate) async fn view_past_barrier<'a>(
+        &'a self,
+        caller: &'a Caller,
+        record: &mut OpenRecord<'_>,
+    ) -> Result<View<'a>, ApiError> {
+        let published = self.replicated.read_barrier(deadline(caller)).await.map_err(no_quorum)?;
+        self.current_view(caller, published, record)
+    }
+
+    /// The caller on a state that holds every change of identity, policy and keys acknowledged before now, and all
+    /// else up to some age.
+    async fn stale_view<'a>(
+        &'a self,
+        caller: &'a Caller,
+        max_age: Duration,
+        record: &mut OpenRecord<'_>,
+    ) -> Result<(View<'a>, Duration), ApiError> {
+        let stale = self.replicated.read_stale(max_age, deadline(caller)).await;
+        let stale = stale.map_err(no_quorum)?;
+        Ok((self.current_view(caller, stale.published, record)?, stale.age))
+    }
+
+    /// The caller on a state whose identities are those of now.
+    pub(crate) fn current_view<'a>(
+        &'a self,
+        caller: &'a Caller,
+        published: Arc<Published>,
+        record: &mut OpenRecord<'_>,
+    ) -> Result<View<'a>, ApiError> {
+        let view = self.view(caller, published, record);
+        // Only here: a state that is behind fails those whom it does not know yet.
+        if record.principal.is_none() && view.as_ref().is_err_and(is_failed_authentication) {
+            self.throttle.failed(caller);
+        }
+        view
+    }
+
+    /// The caller on that state.
+    pub(crate) fn view<'a>(
+        &'a self,
+        caller: &'a Caller,
+        published: Arc<Published>,
+        record: &mut OpenRecord<'_>,
+    ) -> Result<View<'a>, ApiError> {
+        let now = self.clock.now();
+        let proved = self.authenticator.authenticate(&caller.credential, &published.state, now)?;
+        record.principal = Some(proved.principal.clone());
+        record.session.clone_from(&proved.session);
+        if let Credential::Signature(signature) = &caller.credential
+            && proved.session.is_none()
+        {
+            self.key_uses.note(signature.as_ref(), &caller.region, now, &published);
+        }
+        if !self.regions.contains(&caller.region) {
+            return Err(self.not_served(caller));
+        }
+        let account = proved.principal.account().or_else(|| published.state.cluster().map(|cluster| cluster.account));
+        let account = account.ok_or(ErrorCode::ServiceUnavailable)?;
+        let namespace = Namespace { account, region: caller.region.clone() };
+        let view = self.view_of(caller, proved, namespace, now, published, record.work.clone());
+        must_be_admitted(&view)?;
+        Ok(view)
+    }
+
+    /// The cluster's own view of a state. No principal is authenticated or authorized for it.
+    pub(crate) fn own_view<'a>(
+        &'a self,
+        caller: &'a Caller,
+        published: Arc<Published>,
+        namespace: Namespace,
+    ) -> View<'a> {
+        let itself = Proved { principal: Principal::System, session: None };
+        self.view_of(caller, itself, namespace, self.clock.now(), published, Work::until(deadline(caller)))
+    }
+
+    fn view_of<'a>(
+        &'a self,
+        caller: &'a Caller,
+        Proved { principal, session }: Proved,
+        namespace: Namespace,
+        now: Timestamp,
+        published: Arc<Published>,
+        work: Arc<Work>,
+    ) -> View<'a> {
+        View {
+            caller,
+            principal,
+            session,
+            namespace,
+            deadline: deadline(caller),
+            work,
+            now,
+            vault: &self.vault,
+            barrier: &self.barrier,
+            regions: &self.regions,
+            members: &self.replicated,
+            recording: &self.recording,
+            extensions: &self.extensions,
+            published,
+        }
+    }
+
+    fn not_served(&self, caller: &Caller) -> ApiError {
+        match &caller.credential {
+            Credential::Signature(_) => {
+                ApiError::new(ErrorCode::InvalidSignature, "Credential should be scoped to a valid region.")
+            }
+            Credential::Certificate(_)
+            | Credential::CertificateWithSession { .. }
+            | Credential::Console(_)
+            | Credential::Nothing => {
+                let regions: Vec<&str> = self.regions.iter().map(Region::as_str).collect();
+                ApiError::validation(format_args!(
+                    "Value '{}' at 'region' failed to satisfy constraint: Member must satisfy enum value set: [{}]",
+                    caller.region,
+                    regions.join(", ")
+                ))
+            }
+        }
+    }
+}
+
+fn is_failed_authentication(error: &ApiError) -> bool {
+    matches!(error.code, ErrorCode::UnrecognizedClient | ErrorCode::InvalidSignature)
+}
+
+pub(crate) fn not_proposed(error: ProposeError) -> ApiError {
+    match error {
+        ProposeError::Unavailable => ApiError::new(
+            ErrorCode::ServiceUnavailable,
+            "This node has no quorum, or too many writes are in flight. Nothing was changed.",
+        ),
+        ProposeError::Unknown => ErrorCode::OutcomeUnknown.into(),
+    }
+}
+
+/// The error for a read barrier that has failed.
+pub(crate) fn no_quorum(_: NoQuorum) -> ApiError {
+    let message = "This node has no quorum: it finds no leader that a quorum follows, or cannot catch up with the leader \
+                   in time. Nothing was changed.";
+    ApiError::new(ErrorCode::ServiceUnavailable, message)
+}

@@ -1,0 +1,72 @@
+//! Writes that make one change and return an empty response. The `changes!` macro declares them.
+
+use state::{Applied, Command, IdentityRefusal, KeyRefusal};
+use types::{ApiError, ErrorCode};
+
+use super::authorize::{Action, Authorized};
+use super::vault::cannot_encrypt;
+use super::{Plan, UseCase, View, Write};
+
+/// A write that is fully described by the change that it makes.
+pub(crate) trait SimpleWrite: UseCase<Output: Default> {
+    type Change: Change<Self::Request>;
+
+    /// Computes the change on one state.
+    const CHANGE: ChangeFn<Self::Request, Self::Change>;
+}
+
+type ChangeFn<R, C> = fn(&R, &View<'_>) -> Result<C, ApiError>;
+
+/// A kind of change that requests of type `R` make.
+pub(crate) trait Change<R>: Sized {
+    /// Plans the command that makes the change.
+    fn plan<T: Default>(self, request: &R, view: &View<'_>) -> Result<Plan<T>, ApiError>;
+
+    /// Returns whether `applied` is the result of such a change.
+    fn matches(applied: &Applied) -> bool;
+
+    /// Called after the change was applied. `change` computes it again.
+    fn on_applied(_: Action, _change: impl FnOnce() -> Result<Self, ApiError>, _: &View<'_>) {}
+
+    /// See [`Write::refused_by_key`].
+    fn key_error(_: KeyRefusal, _: Action, _: &R, _: &View<'_>) -> ApiError {
+        cannot_encrypt()
+    }
+
+    /// See [`Write::refused_by_identity`].
+    fn identity_error(_: IdentityRefusal, _: &R) -> ApiError {
+        ErrorCode::InternalService.into()
+    }
+}
+
+impl<U: SimpleWrite> Write for U {
+    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        U::CHANGE(request, view)?.plan(request, view)
+    }
+
+    fn output(applied: Applied, request: &Self::Request, view: &View<'_>) -> Option<Self::Output> {
+        U::Change::matches(&applied).then(|| {
+            U::Change::on_applied(U::ACTION, || U::CHANGE(request, view), view);
+            Default::default()
+        })
+    }
+
+    fn refused_by_key(refusal: KeyRefusal, request: &Self::Request, view: &View<'_>) -> ApiError {
+        U::Change::key_error(refusal, U::ACTION, request, view)
+    }
+
+    fn refused_by_identity(refusal: IdentityRefusal, request: &Self::Request, _: &View<'_>) -> ApiError {
+        U::Change::identity_error(refusal, request)
+    }
+}
+
+/// Any command whose result carries no data, or `None` if there is nothing to change.
+impl<R> Change<R> for Option<Command> {
+    fn plan<T: Default>(self, _: &R, _: &View<'_>) -> Result<Plan<T>, ApiError> {
+        Ok(self.map_or_else(|| Plan::Answer(T::default()), Plan::Propose))
+    }
+
+    fn matches(applied: &Applied) -> bool {
+        *applied == Applied::Noted
+    }
+}

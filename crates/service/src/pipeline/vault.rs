@@ -1,0 +1,269 @@
+//! The vault: it seals values before they are proposed, and opens them after the request was authorized.
+//!
+//! Each version has a data key of its own, wrapped by the newest material of an encryption key. A command holds
+//! ciphertext, and a fingerprint by which `apply` sees that two requests carried the same value.
+
+use std::sync::Arc;
+
+use api::Value;
+use key_service::{Barrier, DataKey, IdempotencyKey, KeyMaterial, Refused, secret_context};
+use state::{Cluster, EncryptionKey, KeyVersion, RegionWrap, RegionWraps, SealedValue, State};
+use types::{
+    ApiError, ErrorCode, KeyId, Namespace, Plaintext, Region, SecretArn, SecretName, ValueKind, VersionId, limits,
+};
+
+use super::key_cache::Opened;
+
+const CANNOT_ENCRYPT: &str = "Secrets Manager can't encrypt the protected secret text using the provided KMS key.";
+const CANNOT_DECRYPT: &str = "Secrets Manager can't decrypt the protected secret text using the provided KMS key.";
+
+/// Seals and opens values, with the keys that it needs for that kept opened.
+pub(crate) struct Vault {
+    barrier: Arc<Barrier>,
+    materials: Opened<(KeyId, u32), KeyMaterial>,
+    idempotency: Opened<(), IdempotencyKey>,
+}
+
+/// The version that a value belongs to.
+pub(crate) struct VersionOf<'a> {
+    pub(crate) namespace: &'a Namespace,
+    pub(crate) name: &'a SecretName,
+    pub(crate) arn: &'a SecretArn,
+    pub(crate) version: &'a VersionId,
+}
+
+/// The keys that a new version is sealed under.
+pub(crate) struct SealingKeys<'a> {
+    /// The key of the secret.
+    pub(crate) own: &'a EncryptionKey,
+    /// The keys of its replicas, one a region.
+    pub(crate) replicas: Vec<(Region, &'a EncryptionKey)>,
+}
+
+/// A data key as it lies in the state.
+#[derive(Clone, Copy)]
+pub(crate) struct Wrapped<'a> {
+    /// The ARN that the value is sealed under.
+    pub(crate) arn: &'a SecretArn,
+    pub(crate) version: &'a VersionId,
+    pub(crate) by: KeyVersion,
+    pub(crate) wrapped_key: &'a [u8],
+}
+
+/// The reason why a data key, or the material that has wrapped it, is not opened.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Unopened {
+    /// The key is not there or not enabled.
+    Unusable,
+    /// The material is damaged.
+    Material(Refused),
+    /// The data key is.
+    DataKey(Refused),
+}
+
+impl Unopened {
+    /// Tells operators of damage. That a key is not enabled is none.
+    pub(crate) fn log(&self, KeyVersion { key, material }: KeyVersion) {
+        match self {
+            Self::Unusable => {}
+            Self::Material(error) => tracing::error!(?error, %key, material, "key material cannot be opened"),
+            Self::DataKey(error) => tracing::error!(?error, %key, material, "a data key cannot be opened"),
+        }
+    }
+}
+
+impl Vault {
+    pub(crate) fn new(barrier: Arc<Barrier>) -> Self {
+        Self { barrier, materials: Opened::new(limits::OPENED_KEY_MATERIAL), idempotency: Opened::new(1) }
+    }
+
+    /// Seals a new version's value under a key, with a wrap of its data key for each replica whose key can be used.
+    ///
+    /// # Errors
+    /// EncryptionFailure when the key cannot be used, ServiceUnavailable before the cluster has its keys.
+    pub(crate) fn seal(
+        &self,
+        state: &State,
+        keys: &SealingKeys<'_>,
+        of: &VersionOf<'_>,
+        value: &SecretValue,
+    ) -> Result<SealedValue, ApiError> {
+        let cluster = state.cluster().ok_or(ErrorCode::ServiceUnavailable)?;
+        let (newest, material) = self.usable(keys.own).ok_or_else(cannot_encrypt)?;
+        let context = secret_context(of.arn, of.version);
+        let (data_key, wrapped_key) = material.generate_data_key(&context);
+        let wraps = keys.replicas.iter().filter_map(|(region, key)| {
+            let (number, material) = self.usable(key)?;
+            let by = KeyVersion { key: key.id, material: number };
+            let wrapped_key = material.wrap_data_key(&data_key, &context).into();
+            Some(RegionWrap { region: region.clone(), by, wrapped_key })
+        });
+        let ciphertext = data_key.encrypt_value(of.arn, of.version, value.kind(), value.plaintext());
+        let fingerprint = self.idempotency_key(cluster)?.fingerprint(
+            of.namespace,
+            of.name,
+            of.version,
+            value.kind(),
+            value.plaintext(),
+        );
+        Ok(SealedValue {
+            kind: value.kind(),
+            key: keys.own.id,
+            material: newest,
+            wrapped_key: wrapped_key.into(),
+            replica_wraps: RegionWraps::new(wraps.collect()).ok_or(ErrorCode::InternalService)?,
+            ciphertext: ciphertext.into(),
+            fingerprint,
+        })
+    }
+
+    /// Opens a version's value by one of its wraps.
+    ///
+    /// # Errors
+    /// DecryptionFailure.
+    pub(crate) fn open(
+        &self,
+        state: &State,
+        wrapped: &Wrapped<'_>,
+        kind: ValueKind,
+        ciphertext: &[u8],
+    ) -> Result<SecretValue, ApiError> {
+        let opened = self.data_key(state, wrapped).map_err(|unopened| {
+            unopened.log(wrapped.by);
+            cannot_decrypt()
+        })?;
+        opened
+            .decrypt_value(wrapped.arn, wrapped.version, kind, ciphertext)
+            .map(|bytes| SecretValue::new(kind, bytes))
+            .map_err(|error| {
+                let KeyVersion { key, material } = wrapped.by;
+                tracing::error!(?error, %key, material, "a value cannot be opened");
+                cannot_decrypt()
+            })
+    }
+
+    /// Wraps the data key of a version under the newest material of another key, or of its own.
+    ///
+    /// # Errors
+    /// [`Unopened`] when the data key cannot be opened, or the key cannot be used.
+    pub(crate) fn rewrap(
+        &self,
+        state: &State,
+        wrapped: &Wrapped<'_>,
+        to: &EncryptionKey,
+    ) -> Result<Arc<[u8]>, Unopened> {
+        let data_key = self.data_key(state, wrapped)?;
+        let material = self.opened_material(to, to.newest_material())?;
+        Ok(material.wrap_data_key(&data_key, &secret_context(wrapped.arn, wrapped.version)).into())
+    }
+
+    /// The newest material of a key that is enabled, with its number; `None` when it cannot be used.
+    pub(crate) fn usable(&self, key: &EncryptionKey) -> Option<(u32, Arc<KeyMaterial>)> {
+        let newest = key.newest_material();
+        Some((newest, self.material(key, newest)?))
+    }
+
+    /// The material of that number, from 1, of a key that is enabled; `None` when it is not there or does not open.
+    ///
+    /// # Correctness
+    /// What is kept opened may outlive the disabling of its key. It is the state at hand that says whether it may be
+    /// used.
+    pub(crate) fn material(&self, key: &EncryptionKey, number: u32) -> Option<Arc<KeyMaterial>> {
+        let by = KeyVersion { key: key.id, material: number };
+        self.opened_material(key, number).inspect_err(|unopened| unopened.log(by)).ok()
+    }
+
+    /// Drops the opened material of keys that may not be used any more.
+    pub(crate) fn forget_unusable(&self, state: &State) {
+        self.materials.retain(|(key, _), _| state.encryption_key(key).is_some_and(|key| key.is_enabled()));
+    }
+
+    fn opened_material(&self, key: &EncryptionKey, number: u32) -> Result<Arc<KeyMaterial>, Unopened> {
+        let sealed = key.material_numbered(number).filter(|_| key.is_enabled()).ok_or(Unopened::Unusable)?;
+        let open = || KeyMaterial::open(&self.barrier, key.account, key.id, number, sealed);
+        self.materials.get_or_open(&(key.id, number), key.changed_at, open).map_err(Unopened::Material)
+    }
+
+    /// The data key of a version.
+    fn data_key(&self, state: &State, wrapped: &Wrapped<'_>) -> Result<DataKey, Unopened> {
+        let KeyVersion { key, material } = wrapped.by;
+        let material = self.opened_material(state.encryption_key(&key).ok_or(Unopened::Unusable)?, material)?;
+        let context = secret_context(wrapped.arn, wrapped.version);
+        material.unwrap_data_key(wrapped.wrapped_key, &context).map_err(Unopened::DataKey)
+    }
+
+    fn idempotency_key(&self, cluster: &Cluster) -> Result<Arc<IdempotencyKey>, ApiError> {
+        // The key is written once, by the first command of the cluster.
+        let written_at = 0;
+        let open = || IdempotencyKey::open(&self.barrier, &cluster.idempotency_key);
+        self.idempotency.get_or_open(&(), written_at, open).map_err(|error| {
+            tracing::error!(%error, "the idempotency key cannot be opened");
+            ErrorCode::InternalService.into()
+        })
+    }
+}
+
+/// The refusal of a key under which a value cannot be sealed.
+pub(crate) fn cannot_encrypt() -> ApiError {
+    ApiError::new(ErrorCode::EncryptionFailure, CANNOT_ENCRYPT)
+}
+
+/// The refusal of a value that cannot be opened.
+pub(crate) fn cannot_decrypt() -> ApiError {
+    ApiError::new(ErrorCode::DecryptionFailure, CANNOT_DECRYPT)
+}
+
+/// A value in the clear, on its way to the caller.
+#[derive(Debug)]
+pub enum SecretValue {
+    /// SecretString: UTF-8.
+    String(Plaintext),
+    /// SecretBinary.
+    Binary(Plaintext),
+}
+
+impl SecretValue {
+    /// Puts a value together.
+    pub const fn new(kind: ValueKind, bytes: Plaintext) -> Self {
+        match kind {
+            ValueKind::String => Self::String(bytes),
+            ValueKind::Binary => Self::Binary(bytes),
+        }
+    }
+
+    /// Kind of the value.
+    pub const fn kind(&self) -> ValueKind {
+        match self {
+            Self::String(_) => ValueKind::String,
+            Self::Binary(_) => ValueKind::Binary,
+        }
+    }
+
+    pub(crate) fn string(&self) -> Value<'_> {
+        match self {
+            Self::String(text) => Value::SecretText(text),
+            Self::Binary(_) => Value::Absent,
+        }
+    }
+
+    pub(crate) fn binary(&self) -> Value<'_> {
+        match self {
+            Self::String(_) => Value::Absent,
+            Self::Binary(bytes) => Value::SecretBlob(bytes),
+        }
+    }
+
+    /// Bytes of the value, owned.
+    pub fn into_plaintext(self) -> Plaintext {
+        match self {
+            Self::String(bytes) | Self::Binary(bytes) => bytes,
+        }
+    }
+
+    /// Bytes of the value.
+    pub const fn plaintext(&self) -> &Plaintext {
+        match self {
+            Self::String(bytes) | Self::Binary(bytes) => bytes,
+        }
+    }
+}

@@ -1,0 +1,309 @@
+//! The leader's loop for rotations: it follows the state, asks the planner, and starts runs.
+//!
+//! Windows count from the moments that leaders stamped on changes, not from log time, which one wrong clock moves for
+//! ever. A moment that lies more than a day ahead counts as long past. A scheduled rotation begins only when the clocks
+//! of a quorum agree that it is due.
+//!
+//! The leader follows the differences between two states, so a million secrets without rotation cost nothing.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use rotation::{Bounds, Entry, Planner, Progress, Step, Turn};
+use state::{RotationJob, RotationResult, RotationTask, Rotations, SecretUid, State};
+use tokio::task::{AbortHandle, Id, JoinSet};
+use tokio::time::Instant;
+use types::{Namespace, Region, Timestamp, VersionId};
+
+use super::RotationSettings;
+use super::job::{Run, is_built_in};
+use super::rate_limit::Pace;
+use super::runtime::RotationState;
+use super::validate;
+use crate::pipeline::Door;
+use crate::pipeline::audit::rotation_event::{RotationEvent, RotationEventKind};
+use crate::pipeline::replicated::Replicated;
+
+/// Pause between two looks of the leader for rotations that are due.
+const LOOK_EVERY: Duration = Duration::from_millis(250);
+/// Pause between two looks while more rotations are due than may begin.
+const LOOK_AT_MOST_EVERY: Duration = Duration::from_millis(10);
+/// Greatest lead of a former leader's clock over this one's that is believed.
+const AHEAD: Duration = Duration::from_hours(24);
+/// Secrets that are looked at before others on the runtime have their turn.
+const SECRETS_A_TURN: usize = 1_000;
+
+/// Works until the service is gone, whenever this node leads.
+pub(crate) async fn run<R: Replicated + 'static>(door: Weak<Door<R>>, settings: RotationSettings) {
+    let settings = Arc::new(settings);
+    let mut leadership = None::<Leadership>;
+    loop {
+        {
+            let Some(door) = door.upgrade() else { return };
+            let term = door.replicated.leading_term();
+            // Work under way is dropped where it stands: the next leader goes on with it.
+            leadership = leadership.filter(|leadership| Some(leadership.term) == term);
+            if let Some(term) = term {
+                let leadership = leadership.get_or_insert_with(|| Leadership::new(term, &settings));
+                leadership.look(&door, &settings).await;
+            } else {
+                door.extension::<RotationState>().counters.show_under_way(0);
+            }
+        }
+        match &mut leadership {
+            Some(leadership) => leadership.wait().await,
+            None => tokio::time::sleep(LOOK_EVERY).await,
+        }
+    }
+}
+
+/// The memory of a leader, for as long as this node leads.
+struct Leadership {
+    term: u64,
+    since: Instant,
+    seen: Rotations,
+    is_first_look: bool,
+    planner: Planner,
+    pace: Pace,
+    /// Until the next look, if no run ends before.
+    pause: Duration,
+    runs: JoinSet<()>,
+    running: BTreeMap<SecretUid, Running>,
+    secrets: BTreeMap<Id, SecretUid>,
+    /// Runs that have ended since the last look.
+    ended: Vec<Id>,
+    /// Secrets whose runs were stopped, and the times. Statements of those runs in a database may still take effect for
+    /// a while.
+    stopped: BTreeMap<SecretUid, Instant>,
+}
+
+struct Running {
+    /// The rotation under way, once it has begun.
+    what: Option<(VersionId, RotationTask)>,
+    handle: AbortHandle,
+}
+
+impl Leadership {
+    fn new(term: u64, settings: &RotationSettings) -> Self {
+        Self {
+            term,
+            since: Instant::now(),
+            seen: Rotations::default(),
+            is_first_look: true,
+            planner: Planner::default(),
+            pace: Pace::new(settings.per_second),
+            pause: LOOK_EVERY,
+            runs: JoinSet::new(),
+            running: BTreeMap::new(),
+            secrets: BTreeMap::new(),
+            ended: Vec::new(),
+            stopped: BTreeMap::new(),
+        }
+    }
+
+    /// Follows the state as this node has it, and starts what is due.
+    ///
+    /// Nothing is lost if the state is behind: each run begins with the barrier, and `apply` refuses what comes too
+    /// late.
+    async fn look<R: Replicated + 'static>(&mut self, door: &Arc<Door<R>>, settings: &Arc<RotationSettings>) {
+        while let Some(ended) = self.runs.try_join_next_with_id() {
+            self.ended.push(ended.map_or_else(|error| error.id(), |(id, ())| id));
+        }
+        // The state is read after the ended runs were collected, so it has what those runs have written.
+        let state = &door.replicated.local_state().state;
+        let now = door.clock.now();
+        self.follow(door, state, settings, now).await;
+        for id in std::mem::take(&mut self.ended) {
+            let Some(secret) = self.secrets.remove(&id) else { continue };
+            self.running.remove(&secret);
+            // The result of the run may not be a change that is followed: labels and versions decide too whether the
+            // rotation goes on.
+            self.planner.set(secret.0, entry(door, state, &self.seen, secret, settings, now), now);
+            self.planner.finished(secret.0, now);
+        }
+
+        let at_once = |arn: &str| {
+            // Without one there is only a failure to write down.
+            namespace_of(arn)
+                .and_then(|at| door.extension::<RotationState>().functions.function(state, &at, arn))
+                .map_or(1, |found| found.at_once)
+        };
+        self.stopped.retain(|_, at| at.elapsed() < rotators::FENCE);
+        let bounds = Bounds { at_once: settings.at_once, taken_up: self.pace.room() };
+        // The databases of a restored cluster may have newer passwords than its secrets.
+        let is_held = state.is_held();
+        let tasks = if is_held { Vec::new() } else { self.planner.plan(now, bounds, at_once) };
+        let is_behind = !is_held && self.planner.has_more(now, bounds, at_once);
+        self.pace.begun(tasks.len(), is_behind);
+        self.pause = if is_behind { self.pace.interval().max(LOOK_AT_MOST_EVERY) } else { LOOK_EVERY };
+        for task in tasks {
+            let secret = SecretUid(task.secret);
+            let run = Run {
+                door: door.clone(),
+                settings: settings.clone(),
+                term: self.term,
+                alone_since: self.stopped.get(&secret).copied().unwrap_or(self.since),
+                secret,
+                is_alone: false,
+            };
+            let counted_from = self.seen.configured(secret).map(|rotation| rotation.counted_from);
+            let handle = self.runs.spawn(run.carry_out(task.window.zip(counted_from)));
+            self.secrets.insert(handle.id(), secret);
+            let under_way = self.seen.job(secret).filter(|job| job.is_under_way());
+            self.running.insert(secret, Running { what: under_way.map(|job| (job.token.clone(), job.task)), handle });
+        }
+        door.extension::<RotationState>().counters.show_under_way(self.running.len());
+    }
+
+    async fn follow<R: Replicated>(
+        &mut self,
+        door: &Door<R>,
+        state: &State,
+        settings: &RotationSettings,
+        now: Timestamp,
+    ) {
+        let rotations = state.rotations();
+        let changed: BTreeSet<SecretUid> = rotations.changed_since(&self.seen).collect();
+        for (count, secret) in changed.into_iter().enumerate() {
+            if count % SECRETS_A_TURN == SECRETS_A_TURN - 1 {
+                tokio::task::yield_now().await;
+            }
+            self.planner.set(secret.0, entry(door, state, &rotations, secret, settings, now), now);
+            let (before, after) = (self.seen.job(secret), rotations.job(secret));
+            if !self.is_first_look {
+                tell(door, state, before, after);
+            }
+            self.stop_if_ended(secret, after);
+        }
+        self.seen = rotations;
+        self.is_first_look = false;
+    }
+
+    /// Stops the run of a rotation that a person or another node has ended.
+    fn stop_if_ended(&mut self, secret: SecretUid, job: Option<&Arc<RotationJob>>) {
+        use RotationResult::{Cancelled, Superseded};
+        let Some(running) = self.running.get_mut(&secret) else { return };
+        // A rotation that came to its own end was ended by its run, which ends too.
+        let goes_on = job.filter(|job| !matches!(job.ended, Some((_, Cancelled | Superseded))));
+        let goes_on = goes_on.map(|job| (job.token.clone(), job.task));
+        match &running.what {
+            None => running.what = goes_on.filter(|_| job.is_some_and(|job| job.is_under_way())),
+            Some(_) if running.what != goes_on => {
+                running.handle.abort();
+                self.stopped.insert(secret, Instant::now());
+            }
+            Some(_) => {}
+        }
+    }
+
+    /// Waits until a run has ended, or until it is time to look again.
+    async fn wait(&mut self) {
+        if self.runs.is_empty() {
+            return tokio::time::sleep(self.pause).await;
+        }
+        if let Ok(Some(ended)) = tokio::time::timeout(self.pause, self.runs.join_next_with_id()).await {
+            let id = ended.map_or_else(|error| error.id(), |(id, ())| id);
+            // The next look takes the run off the list, after it has seen what the run has written.
+            self.ended.push(id);
+        }
+    }
+}
+
+/// The account and region that an ARN names.
+fn namespace_of(arn: &str) -> Option<Namespace> {
+    let mut parts = arn.split(':').skip(3);
+    let region = Region::parse(parts.next()?).ok()?;
+    Some(Namespace { account: parts.next()?.parse().ok()?, region })
+}
+
+/// The facts about a secret that the planner needs.
+fn entry<R>(
+    door: &Door<R>,
+    state: &State,
+    rotations: &Rotations,
+    uid: SecretUid,
+    settings: &RotationSettings,
+    now: Timestamp,
+) -> Option<Entry> {
+    let secret = state.secret(uid)?;
+    let rotation = secret.rotation.as_ref()?;
+    let job = rotations.job(uid);
+    let progress = match job.map(|job| (job, job.ended)) {
+        Some((job, None)) => {
+            let not_before =
+                settings.waits_until(job, now).unwrap_or_else(|| job.retry_at.unwrap_or(job.began).min(now));
+            let turn = match (job.is_set, job.failures) {
+                (false, _) => Turn::AskedFor,
+                (true, 0) => Turn::Interrupted,
+                (true, _) => Turn::HalfDone,
+            };
+            Progress::UnderWay(turn, not_before)
+        }
+        // The way back is of use though the secret is to rotate no more.
+        Some((job, Some((at, _))))
+            if job.has_to_go_on(secret) && (rotation.enabled || is_built_in(door, state, secret)) =>
+        {
+            Progress::UnderWay(Turn::HalfDone, at.min(now).plus(settings.longest_pause()))
+        }
+        // Before that, what was sent for it may still take effect.
+        Some((job, Some((at, _)))) if job.has_to_go_back(secret) && is_built_in(door, state, secret) => {
+            Progress::UnderWay(Turn::HalfDone, at.min(now).plus(rotators::FENCE))
+        }
+        Some((job, Some((at, RotationResult::Failed)))) if job.task != RotationTask::Test => {
+            Progress::Failed(at.min(now))
+        }
+        // A window does not begin a rotation again that a person has just rolled back. A rollback because of a newer
+        // value does not count.
+        Some((job, Some((at, RotationResult::RolledBack)))) if !secret.is_newer_than(&job.token) => {
+            Progress::Failed(at.min(now))
+        }
+        _ => Progress::Ended,
+    };
+    // The moment was written by a leader whose clock was far ahead. It counts as long past; otherwise nothing would be
+    // due for as long.
+    let is_wrong = rotation.counted_from.since(now) > AHEAD;
+    let counted_from = if is_wrong { Timestamp::ZERO } else { rotation.counted_from };
+    let rules = rotations.configured(uid).and_then(|rotation| rotation.rules.as_ref());
+    let schedule = rules.and_then(|rules| validate::schedule(rules).ok()).map(Arc::new);
+    if schedule.is_none() && !matches!(progress, Progress::UnderWay(..)) {
+        return None;
+    }
+    Some(Entry { schedule, counted_from, progress, rotator: rotation.function.clone() })
+}
+
+/// Tells the recorder what has become of a secret's rotation between two looks.
+fn tell<R: Replicated>(
+    door: &Door<R>,
+    state: &State,
+    before: Option<&Arc<RotationJob>>,
+    after: Option<&Arc<RotationJob>>,
+) {
+    let Some(after) = after else { return };
+    let Some(secret) = state.secret(after.secret) else { return };
+    let tell = |kind: RotationEventKind, job: &RotationJob, reason| {
+        door.extension::<RotationState>().counters.count(kind);
+        let (secret, version) = (&secret.arn, &job.token);
+        door.recording.rotation(&RotationEvent { kind, secret, version, number: after.secret.0, reason });
+    };
+    let is_same = before
+        .is_some_and(|before| (&before.token, before.task, before.began) == (&after.token, after.task, after.began));
+    if !is_same {
+        // Once its value is AWSCURRENT, a rotation has succeeded, even if another one took its place before it said so.
+        // A rotation that goes on with the same version has taken it up before that.
+        let is_finishing = |job: &&Arc<RotationJob>| {
+            job.is_under_way()
+                && (job.task, job.step) == (RotationTask::Rotate, Step::FinishSecret)
+                && job.token != after.token
+        };
+        if let Some(before) = before.filter(is_finishing) {
+            tell(RotationEventKind::ending(before, RotationResult::Succeeded), before, None);
+        }
+        tell(RotationEventKind::beginning(after), after, None);
+    }
+    let was_under_way = !is_same || before.is_some_and(|before| before.is_under_way());
+    if let Some((_, result)) = after.ended.filter(|_| was_under_way) {
+        let failure = after.last_failure.as_ref().filter(|_| result == RotationResult::Failed);
+        tell(RotationEventKind::ending(after, result), after, failure.map(|failure| &*failure.reason));
+    }
+}

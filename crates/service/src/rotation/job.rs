@@ -1,0 +1,309 @@
+//! The run of one rotation, from its current step to its end or to its next pause.
+//!
+//! # A value that may be in force is never thrown away
+//! Once setSecret has begun, AWSPENDING stays through failures and cancellations, since the service behind the secret
+//! may have the new value already. A rotation that fails then does not just end, because applications may be shut out:
+//! it goes on by itself after the longest pause, or a person has it rolled back. A rollback is the same setSecret with
+//! the two values exchanged. A rotation is also rolled back when the secret got another value in the meantime, which
+//! the rotation would undo. A rollback that fails is tried again until it succeeds or another rotation is asked for.
+//!
+//! After the last step the run logs in with AWSCURRENT once more, and sets the value again if it is not in force: a
+//! former leader may have written last (see `rotators`).
+
+use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
+use std::time::Duration;
+
+use consensus::{Proposal, Published, Receipt};
+use futures_util::FutureExt;
+use rotation::{Failure, Invocation, Step, Window};
+use state::{ChangeRotation, Command, Refusal, RotationChange, RotationJob, RotationTask, Secret, SecretUid, State};
+use tokio::time::Instant;
+use types::{KeyId, Principal, ProposalId, StagingLabel, Timestamp, VersionId, limits};
+
+use super::functions::Function;
+use super::runtime::RotationState;
+use super::secret_store::SecretStore;
+use super::{RotationSettings, secret_store};
+use crate::pipeline::Door;
+use crate::pipeline::replicated::Replicated;
+
+/// Before a run that found no quorum is begun again.
+const PAUSE: Duration = Duration::from_millis(500);
+/// Time that a rotator gets beyond the time of its step: its own answer says more than a deadline does.
+const GRACE: Duration = Duration::from_secs(1);
+
+/// The reason why a run ends before its rotation does. Nothing is recorded, and the rotation is taken up again.
+#[derive(Debug)]
+struct Interrupted;
+
+/// A run that carries out one rotation, for as long as this node leads.
+pub(super) struct Run<R> {
+    pub(super) door: Arc<Door<R>>,
+    pub(super) settings: Arc<RotationSettings>,
+    /// The term in which this node leads.
+    pub(super) term: u64,
+    /// Time since which no other node, and no earlier run, has begun anything.
+    pub(super) alone_since: Instant,
+    pub(super) secret: SecretUid,
+    /// True if no other node or run can have begun the next step.
+    pub(super) is_alone: bool,
+}
+
+impl<R: Replicated + 'static> Run<R> {
+    /// Carries out step after step until the rotation has ended or has to wait. With a window, and the moment that this
+    /// one was counted from, it begins one first.
+    pub(super) async fn carry_out(mut self, window: Option<(Window, Timestamp)>) {
+        let begun = match window {
+            Some((window, counted_from)) => self.begin(window, counted_from).await,
+            None => self.take_up_again().await,
+        };
+        if begun.is_err() || self.go_on().await.is_err() {
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+
+    async fn begin(&mut self, window: Window, counted_from: Timestamp) -> Result<(), Interrupted> {
+        let published = self.current().await?;
+        let Some(secret) = published.state.secret(self.secret) else { return Ok(()) };
+        if self.door.replicated.agreed_time().await.is_none_or(|now| now < window.start) {
+            tracing::warn!(
+                secret = self.secret.0,
+                "the clocks of too few nodes agree with this leader's: a rotation waits"
+            );
+            return Err(Interrupted);
+        }
+        let new = || VersionId::parse(&KeyId(crate::pipeline::request_id::new_uuid()).to_string()).ok();
+        let Some(token) = secret.rotating().cloned().or_else(new) else { return Ok(()) };
+        let change = match self.must_go_back(&published.state, secret) {
+            true => RotationChange::RollBack,
+            false => RotationChange::Begin { counted_from, until: window.end },
+        };
+        // Refused is what was planned on a state that was behind.
+        self.propose(published.applied_index, secret, &token, change).await?.outcome.map(drop).map_err(|_| Interrupted)
+    }
+
+    /// Goes on with a rotation that has failed and must not be left as it is.
+    async fn take_up_again(&self) -> Result<(), Interrupted> {
+        let published = self.current().await?;
+        let state = &published.state;
+        let (Some(job), Some(secret)) = (state.rotation_job(self.secret), state.secret(self.secret)) else {
+            return Ok(());
+        };
+        let has_to_go_back = job.has_to_go_back(secret) && is_built_in(&self.door, state, secret);
+        if !job.has_to_go_on(secret) && !has_to_go_back {
+            return Ok(());
+        }
+        // A rotator that is away for a moment does not turn the way back into another one forwards.
+        let can_go_back = function_of(&self.door, state, secret).map_or(true, |function| function.is_built_in);
+        let is_rollback = job.task == RotationTask::RollBack && can_go_back;
+        let change = match is_rollback || has_to_go_back || self.must_go_back(state, secret) {
+            true => RotationChange::RollBack,
+            false => RotationChange::Retry,
+        };
+        if change == RotationChange::Retry && !secret.rotation.as_ref().is_some_and(|rotation| rotation.enabled) {
+            // A person has cancelled the rotation in the meantime.
+            return Ok(());
+        }
+        self.change(published.applied_index, secret, &job.token, change).await.map(drop)
+    }
+
+    /// Returns whether the last rotation has to be rolled back before there is another one.
+    fn must_go_back(&self, state: &State, secret: &Secret) -> bool {
+        secret.has_outdated_rotation() && is_built_in(&self.door, state, secret)
+    }
+
+    async fn go_on(&mut self) -> Result<(), Interrupted> {
+        let mut published = self.current().await?;
+        loop {
+            let (state, index) = (&published.state, published.applied_index);
+            let job = state.rotation_job(self.secret).filter(|job| job.is_under_way());
+            let (Some(job), Some(secret)) = (job, state.secret(self.secret)) else { return Ok(()) };
+            if self.settings.waits_until(job, self.door.clock.now()).is_some() {
+                return Ok(());
+            }
+            // The rotation was cancelled, and taken up again by a node that had not seen the secret's newer value.
+            let is_of_job = job.task == RotationTask::Rotate && secret.rotating() == Some(&job.token);
+            if is_of_job && self.must_go_back(state, secret) {
+                published = self.change(index, secret, &job.token, RotationChange::RollBack).await?;
+                continue;
+            }
+            let (function, secret, job) = (function_of(&self.door, state, secret), secret.clone(), job.clone());
+            // A step may take an hour, and would keep every secret of this state in memory.
+            drop(published);
+            let change = match self.step(index, function, &secret, &job).await {
+                Ok(()) => RotationChange::Done(job.step),
+                Err(failure) => {
+                    if matches!(job.step, Step::SetSecret | Step::FinishSecret) {
+                        // The rotator's last statement may still take effect, and must not come after another value.
+                        tokio::time::sleep(rotators::FENCE).await;
+                    }
+                    // The step may have failed only because this node does not lead any more.
+                    self.current().await?;
+                    self.failed(&job, &failure)
+                }
+            };
+            published = self.change(index, &secret, &job.token, change).await?;
+            self.is_alone = true;
+        }
+    }
+
+    fn failed(&self, job: &RotationJob, failure: &Failure) -> RotationChange {
+        let now = self.door.clock.now();
+        // The step is tried again in this window, or all of them in the next one. A test is made once.
+        let is_test = job.task == RotationTask::Test;
+        let retry_at = self.settings.retries().next_try(job.failures, now, job.until).filter(|_| !is_test);
+        let shown = |character: char| if character.is_control() { ' ' } else { character };
+        let reason: String = failure.message.chars().map(shown).take(limits::ROTATION_FAILURE_CHARS).collect();
+        tracing::info!(
+            secret = self.secret.0,
+            step = job.step.name(),
+            will_retry = retry_at.is_some(),
+            "a rotation has failed"
+        );
+        RotationChange::Failed { step: job.step, reason: reason.into(), retry_at }
+    }
+
+    /// Takes the next step of a job that was read at a log index.
+    async fn step(
+        &self,
+        index: u64,
+        function: Result<Function, Failure>,
+        secret: &Secret,
+        job: &RotationJob,
+    ) -> Result<(), Failure> {
+        let function = function?;
+        if job.task == RotationTask::RollBack && !function.is_built_in {
+            return Err(Failure::new("only a built-in rotator can go back to AWSCURRENT"));
+        }
+        let store = SecretStore::new(self.door.clone(), self.term, secret, job, &function);
+        if job.task == RotationTask::Test {
+            self.make_sample(index, secret, job, &store).await?;
+        }
+        self.invoke(&function, &store, secret, job, job.step).await?;
+        if job.step != Step::FinishSecret {
+            return Ok(());
+        }
+        let published =
+            self.door.replicated.read_barrier(secret_store::deadline()).await.map_err(secret_store::no_quorum)?;
+        let finished = published.state.secret(self.secret);
+        if finished.is_some_and(|secret| secret.holder(&StagingLabel::Current) != Some(&job.token)) {
+            return Err(Failure::new("after finishSecret, AWSCURRENT is not on the version of the rotation"));
+        }
+        drop(published);
+        if function.is_built_in { self.check_current(&function, &store, secret, job).await } else { Ok(()) }
+    }
+
+    /// Logs in with AWSCURRENT once more. What a former leader had under way may have come last, and is mended.
+    async fn check_current(
+        &self,
+        function: &Function,
+        store: &SecretStore<R>,
+        secret: &Secret,
+        job: &RotationJob,
+    ) -> Result<(), Failure> {
+        let Err(failure) = self.invoke(function, store, secret, job, Step::TestSecret).await else { return Ok(()) };
+        tracing::warn!(secret = self.secret.0, "the new value of a rotated secret is not in force, and is set again");
+        let again = self.invoke(function, store, secret, job, Step::SetSecret).await;
+        again.map_err(|error| Failure::new(format_args!("AWSCURRENT is not in force: {failure}; {error}")))?;
+        self.invoke(function, store, secret, job, Step::TestSecret).await
+    }
+
+    async fn invoke(
+        &self,
+        function: &Function,
+        store: &SecretStore<R>,
+        secret: &Secret,
+        job: &RotationJob,
+        step: Step,
+    ) -> Result<(), Failure> {
+        if step == Step::SetSecret && !self.is_alone {
+            // A former leader may have been at it, or a run that was stopped.
+            tokio::time::sleep_until(self.alone_since + rotators::FENCE).await;
+        }
+        let invocation =
+            Invocation { step, secret: secret.arn.clone(), token: job.token.clone(), timeout: function.timeout };
+        // A fault in one rotator must not have its secret taken up again and again without an end.
+        let answer = AssertUnwindSafe(function.rotator.invoke(&invocation, store)).catch_unwind();
+        let answer = tokio::time::timeout(function.timeout + GRACE, answer).await;
+        let late = |_| Failure::new(format_args!("{} has not answered in {:?}", step.name(), function.timeout));
+        let crashed = |_| Failure::new(format_args!("the rotator has crashed in {}", step.name()));
+        answer.map_err(late)?.map_err(crashed)?
+    }
+
+    /// Gives a test its version, with the value of AWSCURRENT.
+    async fn make_sample(
+        &self,
+        index: u64,
+        secret: &Secret,
+        job: &RotationJob,
+        store: &SecretStore<R>,
+    ) -> Result<(), Failure> {
+        if secret.rotating() != Some(&job.token) {
+            let sampled = self.propose(index, secret, &job.token, RotationChange::Sample).await;
+            let sampled = sampled.map_err(|Interrupted| Failure::new("there is no quorum"))?;
+            sampled.outcome.map_err(|refusal| match refusal {
+                Refusal::Api(error) => Failure::new(error.message),
+                _ => Failure::new("the secret has changed meanwhile"),
+            })?;
+        }
+        store.copy_current().await
+    }
+
+    /// A state that holds all that was acknowledged, if this node still leads.
+    async fn current(&self) -> Result<Arc<Published>, Interrupted> {
+        let published = self.door.replicated.read_barrier(secret_store::deadline()).await.map_err(|_| Interrupted)?;
+        self.if_leading(published)
+    }
+
+    fn if_leading(&self, published: Arc<Published>) -> Result<Arc<Published>, Interrupted> {
+        if self.door.replicated.leading_term() == Some(self.term) { Ok(published) } else { Err(Interrupted) }
+    }
+
+    /// Records the result of a step, and returns a state that has it. Changes that came in the meantime show there.
+    async fn change(
+        &self,
+        index: u64,
+        secret: &Secret,
+        token: &VersionId,
+        change: RotationChange,
+    ) -> Result<Arc<Published>, Interrupted> {
+        let written = self.propose(index, secret, token, change).await?;
+        let local = self.door.replicated.local_state();
+        // Then it has all that was acknowledged before, and needs no barrier.
+        if local.applied_index >= written.index { self.if_leading(local) } else { self.current().await }
+    }
+
+    /// Proposes a change that was decided on the state of a log index.
+    async fn propose(
+        &self,
+        index: u64,
+        secret: &Secret,
+        token: &VersionId,
+        change: RotationChange,
+    ) -> Result<Receipt, Interrupted> {
+        let command = ChangeRotation { target: secret.arn.clone(), token: token.clone(), change };
+        // The policy of the secret is not what this was decided on, so no change of it stands in the way.
+        let decided_at = self.door.replicated.local_state().applied_index.max(index);
+        let proposal = Proposal {
+            id: ProposalId::new(decided_at, key_service::random()),
+            principal: Principal::System,
+            decided_at,
+            command: Command::ChangeRotation(command),
+        };
+        self.door.replicated.propose(proposal, secret_store::deadline()).await.map_err(|_| Interrupted)
+    }
+}
+
+/// Returns whether the function that a secret is rotated by can also go back to AWSCURRENT.
+pub(super) fn is_built_in<R>(door: &Door<R>, state: &State, secret: &Secret) -> bool {
+    function_of(door, state, secret).is_ok_and(|function| function.is_built_in)
+}
+
+/// The function that a secret is rotated by.
+pub(crate) fn function_of<R>(door: &Door<R>, state: &State, secret: &Secret) -> Result<Function, Failure> {
+    let arn = secret.rotation.as_ref().map(|rotation| &*rotation.function);
+    let arn = arn.ok_or_else(|| Failure::new("the secret has no rotation function"))?;
+    let function = door.extension::<RotationState>().functions.function(state, &secret.namespace, arn);
+    function.ok_or_else(|| Failure::new(format_args!("there is no rotator {arn} that can be used")))
+}

@@ -1,0 +1,202 @@
+//! The progress of a secret's rotation, and the ways to go on with one that is stuck.
+
+use std::sync::Arc;
+
+use state::{Applied, ChangeRotation, Command, RotationChange, RotationJob, RotationResult, RotationTask, Secret};
+use types::{ApiError, ErrorCode, Namespace, VersionId};
+
+use super::functions::Function;
+use super::messages::{
+    DescribeRotationInput, ResumedRotationOutput, RetryRotationInput, RollBackRotationInput, RotationFailureReport,
+    RotationOutput, RotationProgress, RotationReport, RotationStepReport,
+};
+use super::rotate_secret::may_have_rotated;
+use super::runtime::RotationState;
+use super::validate::CancelRotateSecretRequest;
+use crate::pipeline::authorize::Authorized;
+use crate::pipeline::macros::use_case;
+use crate::pipeline::{Plan, Read, View, Write};
+
+const NOTHING_LEFT: &str = "No rotation of the secret is under way, and none was left unfinished.";
+const ONLY_BUILT_IN: &str = "The rotation has changed the service behind the secret, and only a built-in rotator can change \
+                             it back. Have the rotation retried, or put things right there and remove AWSPENDING.";
+const NO_ROTATOR: &str = "The rotator of the secret is gone, and nobody else can change back what the rotation has changed. \
+                          Create it again, or cancel the rotation and have the secret rotated by another one.";
+
+use_case! {
+    /// Shows how far the last rotation of a secret has come.
+    DescribeRotation(DescribeRotationInput => CancelRotateSecretRequest) -> RotationReport = parse_describe_rotation,
+        action = DescribeSecret;
+}
+
+fn parse_describe_rotation(
+    input: DescribeRotationInput,
+    namespace: &Namespace,
+) -> Result<CancelRotateSecretRequest, ApiError> {
+    Ok(CancelRotateSecretRequest { secret: crate::pipeline::resource_id::secret_target(input.secret_id, namespace)? })
+}
+
+impl Read for DescribeRotation {
+    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+        let secret = view.secret(&request.secret)?;
+        Ok(RotationReport {
+            arn: secret.arn.clone(),
+            name: secret.name.clone(),
+            configured: super::rotate_secret::describe(secret),
+            pending: secret.rotating().cloned(),
+            progress: view.state().rotation_job(secret.uid).map(|job| progress(job)),
+        })
+    }
+}
+
+use_case! {
+    /// Has a rotation go on at once: the step that waits for its next try, or all of them if it has failed.
+    RetryRotation(RetryRotationInput => CancelRotateSecretRequest) -> ResumedRotationOutput = parse_retry_rotation,
+        action = RotateSecret;
+}
+
+fn parse_retry_rotation(
+    input: RetryRotationInput,
+    namespace: &Namespace,
+) -> Result<CancelRotateSecretRequest, ApiError> {
+    Ok(CancelRotateSecretRequest { secret: crate::pipeline::resource_id::secret_target(input.secret_id, namespace)? })
+}
+
+impl Write for RetryRotation {
+    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        let secret = view.live_primary(&request.secret)?;
+        let token = unfinished(secret, view)?;
+        if function_of(secret, view).is_some_and(|function| function.is_built_in) {
+            may_have_rotated(&**request, secret, &token, view)?;
+        }
+        let is_under_way = view.state().rotation_job(secret.uid).is_some_and(|job| job.is_under_way());
+        let how = if is_under_way { RotationChange::Retry } else { resumption(secret, view) };
+        Ok(Plan::Propose(change(secret, token, how)))
+    }
+
+    fn output(applied: Applied, _: &Self::Request, _: &View<'_>) -> Option<Self::Output> {
+        output(applied)
+    }
+}
+
+use_case! {
+    /// Gives up what a rotation has made, after the service behind the secret has AWSCURRENT's value again.
+    RollBackRotation(RollBackRotationInput => CancelRotateSecretRequest) -> ResumedRotationOutput
+        = parse_roll_back_rotation, action = RotateSecret;
+}
+
+fn parse_roll_back_rotation(
+    input: RollBackRotationInput,
+    namespace: &Namespace,
+) -> Result<CancelRotateSecretRequest, ApiError> {
+    Ok(CancelRotateSecretRequest { secret: crate::pipeline::resource_id::secret_target(input.secret_id, namespace)? })
+}
+
+impl Write for RollBackRotation {
+    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        let secret = view.live_primary(&request.secret)?;
+        let token = secret.rotating().cloned().ok_or_else(|| nothing_left(secret, view))?;
+        let job = view.state().rotation_job(secret.uid).filter(|job| job.token == token);
+        let function = function_of(secret, view);
+        if job.is_none_or(|job| job.is_set) && !function.as_ref().is_some_and(|function| function.is_built_in) {
+            let why = if function.is_none() { NO_ROTATOR } else { ONLY_BUILT_IN };
+            return Err(ApiError::new(ErrorCode::InvalidRequest, why));
+        }
+        if function.is_some_and(|function| function.is_built_in) {
+            may_have_rotated(&**request, secret, &token, view)?;
+        }
+        Ok(Plan::Propose(change(secret, token, RotationChange::RollBack)))
+    }
+
+    fn output(applied: Applied, _: &Self::Request, _: &View<'_>) -> Option<Self::Output> {
+        output(applied)
+    }
+}
+
+fn output(applied: Applied) -> Option<ResumedRotationOutput> {
+    let RotationOutput { arn, version_id, .. } = super::rotate_secret::output(applied)?;
+    Some(ResumedRotationOutput { arn, version_id })
+}
+
+/// The command that takes up a rotation again that ended early, if there is one. A cancelled rotation goes on with the
+/// next RotateSecret itself, unless it has to be rolled back first.
+pub(super) fn taken_up_again(secret: &Secret, view: &View<'_>) -> Option<Command> {
+    let (token, rotation) = (secret.rotating()?, secret.rotation.as_ref()?);
+    let job = view.state().rotation_job(secret.uid);
+    let is_under_way = job.is_some_and(|job| job.is_under_way());
+    let how = Some(resumption(secret, view)).filter(|_| !is_under_way)?;
+    let goes_on_by_itself = !rotation.enabled && how == RotationChange::Retry;
+    (!goes_on_by_itself).then(|| change(secret, token.clone(), how))
+}
+
+/// The way to go on with an unfinished rotation. If it would undo a newer value of AWSCURRENT, it is rolled back where
+/// that is possible.
+fn resumption(secret: &Secret, view: &View<'_>) -> RotationChange {
+    let can_go_back = function_of(secret, view).is_some_and(|function| function.is_built_in);
+    let was_overtaken = view.state().rotation_job(secret.uid).is_some_and(|job| job.was_overtaken(secret));
+    let is_outdated = was_overtaken || secret.has_outdated_rotation();
+    if can_go_back && is_outdated { RotationChange::RollBack } else { RotationChange::Retry }
+}
+
+fn function_of(secret: &Secret, view: &View<'_>) -> Option<Function> {
+    let rotation = secret.rotation.as_ref()?;
+    view.extension::<RotationState>().functions.function(view.state(), &secret.namespace, &rotation.function)
+}
+
+fn change(secret: &Secret, token: VersionId, change: RotationChange) -> Command {
+    Command::ChangeRotation(ChangeRotation { target: secret.arn.clone(), token, change })
+}
+
+/// The version of the rotation that can go on.
+fn unfinished(secret: &Secret, view: &View<'_>) -> Result<VersionId, ApiError> {
+    let under_way = view.state().rotation_job(secret.uid).filter(|job| job.is_under_way());
+    let token = under_way.map(|job| &job.token).or_else(|| secret.rotating().filter(|_| secret.rotation.is_some()));
+    token.cloned().ok_or_else(|| nothing_left(secret, view))
+}
+
+/// The refusal if nothing is left to go on with. It names the version whose value may be in force although it has lost
+/// AWSPENDING.
+fn nothing_left(secret: &Secret, view: &View<'_>) -> ApiError {
+    let is_lost = |job: &&Arc<RotationJob>| job.may_be_in_force(secret);
+    let lost = view.state().rotation_job(secret.uid).filter(is_lost).map(|job| {
+        format!(
+            " But the service behind the secret may have the value of version {}: give that one AWSPENDING again, and \
+             the rotation is taken back.",
+            job.token.as_str()
+        )
+    });
+    ApiError::new(ErrorCode::InvalidRequest, format!("{NOTHING_LEFT}{}", lost.unwrap_or_default()))
+}
+
+pub(crate) fn progress(job: &RotationJob) -> RotationProgress {
+    RotationProgress {
+        version_id: job.token.clone(),
+        task: match job.task {
+            RotationTask::Rotate => "rotation",
+            RotationTask::Test => "test",
+            RotationTask::RollBack => "rollback",
+        },
+        began: job.began,
+        until: job.until,
+        step: job.step.name(),
+        failures: job.failures,
+        retry_at: job.retry_at.filter(|_| job.is_under_way()),
+        done: job.done.iter().map(|done| RotationStepReport { step: done.step.name(), at: done.at }).collect(),
+        last_failure: job.last_failure.as_ref().map(|failure| RotationFailureReport {
+            step: failure.step.name(),
+            at: failure.at,
+            reason: failure.reason.as_ref().to_owned(),
+        }),
+        ended: job.ended.map(|(at, result)| (at, result_name(result))),
+    }
+}
+
+const fn result_name(result: RotationResult) -> &'static str {
+    match result {
+        RotationResult::Succeeded => "succeeded",
+        RotationResult::Failed => "failed",
+        RotationResult::Cancelled => "cancelled",
+        RotationResult::Superseded => "superseded",
+        RotationResult::RolledBack => "rolled back",
+    }
+}

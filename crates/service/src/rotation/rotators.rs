@@ -1,0 +1,354 @@
+//! The registry of rotators: `conclave:*` actions like the rest of administration, for callers that may say what the
+//! cluster connects to.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use rotation::{Invocation, Step};
+use rotators::{Config, Database, Invalid, Kind, Reach};
+use state::{Applied, Command, RegisteredRotator, RotatorKind, RotatorTerms, Secret};
+use types::{AccountId, ApiError, ErrorCode, Namespace, SecretArn, StagingLabel, TlsMode, VersionId, limits};
+
+use super::SecretStore;
+use super::functions::Function;
+use super::messages::{
+    BuiltInDescription, BuiltInInput, CreateRotatorInput, CreateRotatorOutput, DeleteRotatorInput, ListRotatorsInput,
+    ListRotatorsOutput, ListedRotator, RotatorDescription, TestRotatorInput, TestRotatorOutput,
+};
+use super::runtime::RotationState;
+use super::validate;
+use crate::pipeline::audit::Shown;
+use crate::pipeline::authorize::{Action, Authorized, Object, SecretObject, Target, authorize};
+use crate::pipeline::caller::{Answer, Caller};
+use crate::pipeline::macros::{no_resource, use_case};
+use crate::pipeline::replicated::Replicated;
+use crate::pipeline::resource_id::SecretTarget;
+use crate::pipeline::{Door, Plan, Read, View, Write};
+use crate::secrets::may_have_value_used;
+use crate::secrets::targets::CurrentValue;
+use crate::service::Service;
+
+impl Service {
+    /// CreateRotator, with the reach that rotators have by default on a cluster for development.
+    pub(crate) async fn create_rotator(
+        &self,
+        caller: &Caller,
+        mut input: CreateRotatorInput,
+    ) -> Result<Answer<CreateRotatorOutput>, ApiError> {
+        let built_in = input.rotator.as_mut().and_then(|rotator| rotator.built_in.as_mut());
+        if let Some(built_in) =
+            built_in.filter(|_| self.door.extension::<RotationState>().allow_loopback.load(Ordering::Relaxed))
+        {
+            allow_loopback(built_in);
+        }
+        self.door.write::<CreateRotator>(caller, input).await
+    }
+
+    /// Has a rotator try the current value of a secret, from this node. Nothing is changed.
+    pub(crate) async fn test_rotator(
+        &self,
+        caller: &Caller,
+        input: TestRotatorInput,
+    ) -> Result<Answer<TestRotatorOutput>, ApiError> {
+        let name = input.name.unwrap_or_default();
+        let tested = try_rotator(&self.door, caller, &name, input.secret_id).await?;
+        Ok(Answer { output: TestRotatorOutput { failure: tested.err() }, applied_index: 0, age: None })
+    }
+}
+
+/// CreateRotator, parsed.
+#[derive(Debug)]
+pub(crate) struct CreateRotatorRequest {
+    name: Arc<str>,
+    config: Config,
+    account: Option<AccountId>,
+}
+
+/// The request to do so.
+#[derive(Debug)]
+pub(crate) struct ListRotatorsRequest {
+    account: Option<AccountId>,
+}
+
+/// DeleteRotator, parsed.
+#[derive(Debug)]
+pub(crate) struct DeleteRotatorRequest {
+    name: Arc<str>,
+    account: Option<AccountId>,
+}
+
+no_resource!(CreateRotatorRequest, ListRotatorsRequest, DeleteRotatorRequest);
+
+struct TestRotatorRequest {
+    secret: SecretTarget,
+}
+
+impl Target for TestRotatorRequest {
+    fn resource(&self) -> Option<&str> {
+        Some(&self.secret.given)
+    }
+
+    fn object<'v>(&'v self, view: &'v View<'_>) -> Object<'v> {
+        Object::Secret(SecretObject::of(&self.secret, view))
+    }
+}
+
+use_case! {
+    /// Registers a rotator.
+    CreateRotator(CreateRotatorInput => CreateRotatorRequest) -> CreateRotatorOutput = parse_create_rotator;
+}
+
+fn parse_create_rotator(input: CreateRotatorInput, _: &Namespace) -> Result<CreateRotatorRequest, ApiError> {
+    let mut rotator = input.rotator.unwrap_or_default();
+    let name = rotator.name.take();
+    let config = validate::rotator::rotator(rotator)?;
+    Ok(CreateRotatorRequest { name: checked(name)?, config, account: account(input.account_id)? })
+}
+
+impl Write for CreateRotator {
+    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        let namespace = namespace_of(request.account, view)?;
+        let invalid = |error: Invalid| ApiError::new(ErrorCode::InvalidParameter, sentence(&error.to_string()));
+        // Faults of the configuration are found when a rotator is made from it.
+        rotators::rotator(&request.config, None).map_err(invalid)?;
+        if let Kind::BuiltIn { reach, .. } = &request.config.kind {
+            // Otherwise a caller could use master secrets that it may not read. Those of a tenant are for the tenant's
+            // own rotators, and are not shown.
+            let owner = format!(":{}:secret:", namespace.account);
+            let is_tenants = |arn: &&String| namespace.account != view.namespace.account && arn.contains(&owner);
+            let others = reach.master_secrets.iter().filter(|arn| !is_tenants(arn));
+            others.into_iter().try_for_each(|arn| may_read_master(arn, view))?;
+        }
+        Ok(Plan::Propose(Command::CreateRotator(state::CreateRotator {
+            namespace,
+            name: request.name.clone(),
+            terms: terms(&request.config),
+        })))
+    }
+
+    fn output(applied: Applied, request: &Self::Request, view: &View<'_>) -> Option<Self::Output> {
+        let namespace = namespace_of(request.account, view).ok()?;
+        (applied == Applied::RotatorChanged).then(|| CreateRotatorOutput { arn: arn_of(&namespace, &request.name) })
+    }
+}
+
+use_case! {
+    /// Lists rotators.
+    ListRotators(ListRotatorsInput => ListRotatorsRequest) -> ListRotatorsOutput
+        = |input, _| Ok(ListRotatorsRequest { account: account(input.account_id)? });
+}
+
+impl Read for ListRotators {
+    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+        let namespace = namespace_of(request.account, view)?;
+        let rotators = view.state().rotators(&namespace).map(|rotator| listed(rotator)).collect();
+        Ok(ListRotatorsOutput { rotators })
+    }
+}
+
+use_case! {
+    /// Takes a rotator off the list.
+    DeleteRotator(DeleteRotatorInput => DeleteRotatorRequest) -> () = parse_delete_rotator;
+}
+
+fn parse_delete_rotator(input: DeleteRotatorInput, _: &Namespace) -> Result<DeleteRotatorRequest, ApiError> {
+    Ok(DeleteRotatorRequest { name: checked(input.name)?, account: account(input.account_id)? })
+}
+
+impl Write for DeleteRotator {
+    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        let (namespace, name) = (namespace_of(request.account, view)?, request.name.clone());
+        Ok(Plan::Propose(Command::DeleteRotator(state::DeleteRotator { namespace, name })))
+    }
+
+    fn output(applied: Applied, _: &Self::Request, _: &View<'_>) -> Option<Self::Output> {
+        (applied == Applied::RotatorChanged).then_some(())
+    }
+}
+
+/// TestRotator, at the door of any cluster.
+pub(crate) async fn try_rotator<R: Replicated + 'static>(
+    door: &Arc<Door<R>>,
+    caller: &Caller,
+    name: &str,
+    secret_id: Option<String>,
+) -> Result<Result<(), String>, ApiError> {
+    let mut record = door.open_record(Action::TestRotator, caller);
+    TestRotatorInput { name: Some(name.to_owned()), secret_id: secret_id.clone() }.show(&mut record);
+    let result = async {
+        let _turn = door.enter(caller)?;
+        let view = door.view_past_barrier(caller, &mut record).await?;
+        let request =
+            TestRotatorRequest { secret: crate::pipeline::resource_id::secret_target(secret_id, &view.namespace)? };
+        authorize(&view, Action::TestRotator, &request, &mut record.decision)?;
+        may_read(&request.secret, &view)?;
+        let arn = arn_of(&view.namespace, name);
+        let function = view.extension::<RotationState>().functions.function(view.state(), &view.namespace, &arn);
+        let function = function.ok_or_else(|| no_such_rotator(name))?;
+        let secret = view.live_primary(&request.secret)?;
+        let Some(current) = secret.holder(&StagingLabel::Current) else {
+            return Ok(Err("the secret has no value".to_owned()));
+        };
+        Ok(try_function(door, &function, secret, current).await)
+    }
+    .await;
+    record.end(result).await
+}
+
+/// Has a function log in with a version of a secret, from this node. Nothing is changed.
+pub(crate) async fn try_function<R: Replicated + 'static>(
+    door: &Arc<Door<R>>,
+    function: &Function,
+    secret: &Secret,
+    current: &VersionId,
+) -> Result<(), String> {
+    // An answer that comes after the client has gone is none.
+    let timeout = function.timeout.min(limits::REQUEST_DEADLINE);
+    let store = SecretStore::for_trial(door.clone(), secret, current, function);
+    let invocation = Invocation { step: Step::TestSecret, secret: secret.arn.clone(), token: current.clone(), timeout };
+    match tokio::time::timeout(timeout, function.rotator.invoke(&invocation, &store)).await {
+        Ok(answer) => answer.map_err(|failure| failure.message),
+        Err(_) => Err(format!("it has not answered in {timeout:?}")),
+    }
+}
+
+fn account(id: Option<String>) -> Result<Option<AccountId>, ApiError> {
+    id.map(|id| id.parse().map_err(|_| ApiError::validation("The id of an account has 12 digits."))).transpose()
+}
+
+/// The account that rotators are asked about, in the region of the caller. Only the first one knows of others.
+fn namespace_of(account: Option<AccountId>, view: &View<'_>) -> Result<Namespace, ApiError> {
+    let Namespace { account: own, region } = view.namespace.clone();
+    let account = account.unwrap_or(own);
+    let is_seen = account == own || view.state().is_first_account(own) && view.state().is_open(account);
+    let none = || ApiError::new(ErrorCode::ResourceNotFound, format!("There is no account {account}."));
+    is_seen.then_some(Namespace { account, region }).ok_or_else(none)
+}
+
+/// Refuses a caller that may not read the value of a secret: a caller that has a rotator log in with the value uses its
+/// rights.
+pub(crate) fn may_read(target: &SecretTarget, view: &View<'_>) -> Result<(), ApiError> {
+    let value = CurrentValue::Named(target);
+    let abroad = view.abroad(Action::GetSecretValue, &value);
+    let view = abroad.as_ref().unwrap_or(view);
+    may_have_value_used(Action::GetSecretValue, &value, view.secret(target).ok().map(Arc::as_ref), view)
+}
+
+/// The same for a secret by its ARN, which may be of another region.
+fn may_read_master(arn: &str, view: &View<'_>) -> Result<(), ApiError> {
+    let region = SecretArn::from_stored(arn).namespace().map(|namespace| namespace.region);
+    let there = region.map(|region| view.in_region(&region));
+    let view = there.as_ref().unwrap_or(view);
+    may_read(&crate::pipeline::resource_id::secret_target(Some(arn.to_owned()), &view.namespace)?, view)
+}
+
+fn listed(rotator: &RegisteredRotator) -> ListedRotator {
+    let terms = &rotator.terms;
+    let mut described = RotatorDescription {
+        name: rotator.name.clone(),
+        built_in: None,
+        lambda_url: None,
+        grpc_url: None,
+        ca: terms.ca.clone(),
+        timeout_ms: terms.timeout_ms,
+        at_once: terms.at_once,
+        tls_mode: None,
+    };
+    match &terms.kind {
+        RotatorKind::BuiltIn { database, reach, tls_mode } => {
+            described.built_in = Some(built_in(*database, reach.clone()));
+            described.tls_mode = tls_mode.map(TlsMode::name);
+        }
+        RotatorKind::Lambda { url } => described.lambda_url = Some(url.clone()),
+        RotatorKind::Grpc { url } => described.grpc_url = Some(url.clone()),
+    }
+    ListedRotator { arn: rotator.arn(), rotator: described, created: rotator.created }
+}
+
+fn built_in(database: state::Database, reach: state::Reach) -> BuiltInDescription {
+    BuiltInDescription {
+        database: match database {
+            state::Database::Postgres => "postgres",
+            state::Database::MySql => "mysql",
+            state::Database::MongoDb => "mongodb",
+        },
+        allow_hosts: reach.hosts,
+        allow_cidrs: reach.cidrs,
+        allow_users: reach.users,
+        master_secrets: reach.master_secrets,
+    }
+}
+
+/// Fills in the reach that rotators have by default on a cluster for development.
+fn allow_loopback(built_in: &mut BuiltInInput) {
+    let is_empty = |texts: &Option<Vec<String>>| texts.as_ref().is_none_or(Vec::is_empty);
+    if is_empty(&built_in.allow_hosts) && is_empty(&built_in.allow_cidrs) {
+        built_in.allow_cidrs = Some(["127.0.0.0/8", "::1/128"].map(str::to_owned).to_vec());
+    }
+    if is_empty(&built_in.allow_users) {
+        built_in.allow_users = Some(vec!["*".to_owned()]);
+    }
+}
+
+/// The name, if a function of Lambda could have it.
+fn checked(name: Option<String>) -> Result<Arc<str>, ApiError> {
+    let name = name.unwrap_or_default();
+    let is_known = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');
+    if (1..=limits::ROTATOR_NAME_CHARS).contains(&name.len()) && name.chars().all(is_known) {
+        return Ok(name.into());
+    }
+    let most = limits::ROTATOR_NAME_CHARS;
+    Err(ApiError::validation(format_args!(
+        "The name of a rotator has 1 to {most} letters, digits, hyphens and underscores."
+    )))
+}
+
+fn arn_of(namespace: &Namespace, name: &str) -> String {
+    let Namespace { account, region } = namespace;
+    format!("arn:aws:lambda:{region}:{account}:function:{name}")
+}
+
+fn no_such_rotator(name: &str) -> ApiError {
+    ApiError::new(ErrorCode::ResourceNotFound, format!("There is no rotator {name} that can be used."))
+}
+
+/// An error of a library as the API tells it.
+fn sentence(text: &str) -> String {
+    let mut characters = text.chars();
+    let first = characters.next().map(|first| first.to_ascii_uppercase());
+    first.into_iter().chain(characters).chain(['.']).collect()
+}
+
+fn terms(config: &Config) -> RotatorTerms {
+    let texts = |texts: &[String]| texts.iter().map(|text| text.as_str().into()).collect();
+    let reach = |reach: &Reach| state::Reach {
+        hosts: texts(&reach.hosts),
+        cidrs: texts(&reach.cidrs),
+        users: texts(&reach.users),
+        master_secrets: texts(&reach.master_secrets),
+    };
+    let kind = match &config.kind {
+        Kind::BuiltIn { database, reach: granted, tls_mode } => RotatorKind::BuiltIn {
+            database: match database {
+                Database::Postgres => state::Database::Postgres,
+                Database::MySql => state::Database::MySql,
+                Database::MongoDb => state::Database::MongoDb,
+            },
+            reach: reach(granted),
+            tls_mode: *tls_mode,
+        },
+        Kind::Lambda { url } => RotatorKind::Lambda { url: url.as_str().into() },
+        Kind::Grpc { url } => RotatorKind::Grpc { url: url.as_str().into() },
+    };
+    RotatorTerms {
+        kind,
+        ca: config.ca.as_deref().map(Into::into),
+        timeout_ms: milliseconds(config.timeout),
+        at_once: config.at_once,
+    }
+}
+
+fn milliseconds(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}

@@ -1,0 +1,78 @@
+//! The runtime state of rotation.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+
+use super::functions::{RegisteredFunctions, RotationFunctions};
+use crate::pipeline::audit::rotation_event::RotationEventKind;
+
+/// State shared by the rotation operations and the engine.
+pub(crate) struct RotationState {
+    pub(crate) functions: Arc<dyn RotationFunctions>,
+    pub(crate) counters: Counters,
+    /// True if rotators without networks of their own may reach this machine.
+    pub(crate) allow_loopback: AtomicBool,
+}
+
+impl RotationState {
+    pub(crate) fn new(functions: Arc<dyn RotationFunctions>) -> Self {
+        Self { functions, counters: Counters::default(), allow_loopback: AtomicBool::new(false) }
+    }
+}
+
+impl Default for RotationState {
+    fn default() -> Self {
+        Self::new(Arc::new(RegisteredFunctions::default()))
+    }
+}
+
+/// Counts of the rotations that this node has carried out as the leader.
+#[derive(Debug, Default)]
+pub(crate) struct Counters {
+    succeeded: AtomicU64,
+    failed: AtomicU64,
+    abandoned: AtomicU64,
+    under_way: AtomicU64,
+}
+
+/// Rotations of this node since it was started.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct RotationCounts {
+    /// Rotations whose new values are AWSCURRENT.
+    pub succeeded: u64,
+    /// Rotations of which a step has failed too often.
+    pub failed: u64,
+    /// Rotations that a person has ended.
+    pub abandoned: u64,
+    /// Rotations under way on this node.
+    pub under_way: u64,
+}
+
+impl Counters {
+    pub(super) fn count(&self, kind: RotationEventKind) {
+        let counter = match kind {
+            RotationEventKind::Succeeded => &self.succeeded,
+            RotationEventKind::Failed => &self.failed,
+            RotationEventKind::Abandoned => &self.abandoned,
+            RotationEventKind::Started
+            | RotationEventKind::TestStarted
+            | RotationEventKind::TestSucceeded
+            | RotationEventKind::TestFailed => return,
+        };
+        counter.fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub(super) fn show_under_way(&self, count: usize) {
+        self.under_way.store(u64::try_from(count).unwrap_or(u64::MAX), Ordering::Relaxed);
+    }
+
+    pub(crate) fn counts(&self) -> RotationCounts {
+        let read = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
+        RotationCounts {
+            succeeded: read(&self.succeeded),
+            failed: read(&self.failed),
+            abandoned: read(&self.abandoned),
+            under_way: read(&self.under_way),
+        }
+    }
+}

@@ -1,0 +1,257 @@
+//! The store as the rotator of one secret sees it: that secret, and the master secrets that the rotator's registration
+//! names.
+//!
+//! A name that comes from outside leads to no other secret. The rotator's writes are refused by `apply` once the
+//! rotation has ended.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use consensus::{NoQuorum, Proposal, Published};
+use rotation::{Answering, Failure, Store, Which};
+use state::{Command, Refusal, RotationJob, RotationTask, Secret, SecretUid, State};
+use types::{ApiError, Plaintext, Principal, ProposalId, SecretArn, StagingLabel, ValueKind, VersionId, limits};
+
+use super::functions::Function;
+use crate::pipeline::caller::Caller;
+use crate::pipeline::replicated::Replicated;
+use crate::pipeline::vault::SecretValue;
+use crate::pipeline::{Door, Plan, View};
+use crate::secrets;
+use crate::secrets::messages::GetRandomPasswordInput;
+
+/// A secret, the version that its rotation makes, and the master secrets.
+pub(crate) struct SecretStore<R> {
+    door: Arc<Door<R>>,
+    /// The term in which this node must lead to change anything; absent for who only tries the rotator.
+    term: Option<u64>,
+    /// The cluster itself.
+    caller: Caller,
+    secret: SecretUid,
+    arn: SecretArn,
+    token: VersionId,
+    /// True for a rollback: AWSCURRENT is to be put in force, and not the version of the rotation.
+    goes_back: bool,
+    master_secrets: Vec<Arc<str>>,
+}
+
+impl<R: Replicated + 'static> SecretStore<R> {
+    pub(super) fn new(door: Arc<Door<R>>, term: u64, secret: &Secret, job: &RotationJob, function: &Function) -> Self {
+        let goes_back = job.task == RotationTask::RollBack;
+        Self { term: Some(term), goes_back, ..Self::for_trial(door, secret, &job.token, function) }
+    }
+
+    /// A store for a trial of a rotator with one version. Nothing can be changed through it.
+    pub(crate) fn for_trial(door: Arc<Door<R>>, secret: &Secret, token: &VersionId, function: &Function) -> Self {
+        Self {
+            door,
+            term: None,
+            caller: Caller::cluster(secret.namespace.region.clone()),
+            secret: secret.uid,
+            arn: secret.arn.clone(),
+            token: token.clone(),
+            goes_back: false,
+            master_secrets: function.master_secrets.clone(),
+        }
+    }
+
+    /// Gives the version the value that AWSCURRENT has.
+    pub(super) async fn copy_current(&self) -> Result<(), Failure> {
+        let published = self.published().await?;
+        let secret = self.secret_in(&published.state)?;
+        let current = secret.holder(&StagingLabel::Current);
+        let value = match current {
+            Some(current) => self.read(&published, secret, current)?,
+            None => None,
+        };
+        self.write(value.ok_or_else(|| Failure::new("the secret has no value to test with"))?).await
+    }
+
+    async fn published(&self) -> Result<Arc<Published>, Failure> {
+        self.door.replicated.read_barrier(deadline()).await.map_err(no_quorum)
+    }
+
+    fn secret_in<'s>(&self, state: &'s State) -> Result<&'s Arc<Secret>, Failure> {
+        let secret = state.secret(self.secret).filter(|secret| !secret.is_scheduled_for_deletion());
+        secret.ok_or_else(|| Failure::new("the secret is gone, or scheduled for deletion"))
+    }
+
+    fn view(&self, published: &Arc<Published>, secret: &Secret) -> View<'_> {
+        self.door.own_view(&self.caller, published.clone(), secret.namespace.clone())
+    }
+
+    fn read(
+        &self,
+        published: &Arc<Published>,
+        secret: &Secret,
+        version: &VersionId,
+    ) -> Result<Option<SecretValue>, Failure> {
+        secrets::value_of(secret, version, &self.view(published, secret)).map_err(told)
+    }
+
+    async fn write(&self, value: SecretValue) -> Result<(), Failure> {
+        for _ in 0..limits::DECISIONS_PER_REQUEST {
+            let published = self.published().await?;
+            let secret = self.secret_in(&published.state)?;
+            if secret.version(&self.token).is_some_and(|entry| entry.version.value.is_some()) {
+                return Ok(());
+            }
+            let planned = {
+                let view = self.view(&published, secret);
+                secrets::plan_value::<()>(secret, &self.token, &value, &[StagingLabel::Pending], None, &view)
+                    .map_err(told)?
+            };
+            let (command, is_all) = match planned {
+                Plan::Propose(command) => (command, true),
+                Plan::Prepare(command) => (command, false),
+                Plan::Answer(()) => return Ok(()),
+                Plan::Refuse(_, error) => return Err(told(error)),
+            };
+            if self.propose(&published, command).await? && is_all {
+                return Ok(());
+            }
+        }
+        Err(Failure::new("the rotation has been ended, or what it writes to keeps changing"))
+    }
+
+    /// Proposes a command. Returns false if its basis has changed, so that it was not carried out.
+    async fn propose(&self, published: &Published, command: Command) -> Result<bool, Failure> {
+        let proposal = Proposal {
+            id: ProposalId::new(published.applied_index, key_service::random()),
+            principal: Principal::System,
+            decided_at: published.applied_index,
+            command,
+        };
+        let receipt = self.door.replicated.propose(proposal, deadline()).await;
+        match receipt.map_err(|error| Failure::new(format_args!("the cluster did not take a change: {error}")))?.outcome
+        {
+            Ok(_) => Ok(true),
+            Err(Refusal::Conflict | Refusal::Forgotten) => Ok(false),
+            Err(Refusal::Api(error)) => Err(told(error)),
+            Err(Refusal::Key(_) | Refusal::Identity(_)) => Err(told(crate::pipeline::vault::cannot_encrypt())),
+        }
+    }
+
+    /// The version that a rotator means.
+    fn version(&self, secret: &Secret, which: Which) -> Option<VersionId> {
+        let current = || secret.holder(&StagingLabel::Current).cloned();
+        let made = || Some(self.token.clone());
+        match (which, self.goes_back) {
+            (Which::Pending, false) | (Which::Current, true) => made(),
+            (Which::Current, false) | (Which::Pending, true) => current(),
+            (Which::Previous, _) => secret.holder(&StagingLabel::Previous).cloned(),
+        }
+    }
+
+    fn may_change(&self) -> Result<u64, Failure> {
+        self.term.ok_or_else(|| Failure::new("a trial changes nothing"))
+    }
+}
+
+impl<R: Replicated + 'static> Store for SecretStore<R> {
+    fn value(&self, which: Which) -> Answering<'_, Option<Plaintext>> {
+        Box::pin(async move {
+            let published = self.published().await?;
+            let secret = self.secret_in(&published.state)?;
+            let Some(version) = self.version(secret, which) else { return Ok(None) };
+            let value = self.read(&published, secret, &version)?;
+            Ok(value.map(SecretValue::into_plaintext))
+        })
+    }
+
+    fn master(&self, arn: &str) -> Answering<'_, Plaintext> {
+        let arn = arn.to_owned();
+        Box::pin(async move {
+            if !self.master_secrets.iter().any(|granted| **granted == *arn) {
+                return Err(Failure::new(format_args!("the rotator was not granted the master secret {arn:?}")));
+            }
+            let published = self.published().await?;
+            let master = published.state.secret_by_arn(&SecretArn::from_stored(&arn));
+            let master = master.filter(|master| !master.is_scheduled_for_deletion());
+            let none = || Failure::new(format_args!("the master secret {arn:?} has no value"));
+            let master = master.ok_or_else(none)?;
+            let current = master.holder(&StagingLabel::Current).ok_or_else(none)?;
+            self.read(&published, master, current)?.map(SecretValue::into_plaintext).ok_or_else(none)
+        })
+    }
+
+    fn random_password<'a>(&'a self, length: usize, excluded: &'a str) -> Answering<'a, Plaintext> {
+        let input = GetRandomPasswordInput {
+            password_length: i64::try_from(length).ok(),
+            exclude_characters: Some(excluded.to_owned()),
+            ..GetRandomPasswordInput::default()
+        };
+        Box::pin(async { secrets::random_password(input).map_err(told) })
+    }
+
+    fn put_pending(&self, value: Plaintext) -> Answering<'_, ()> {
+        Box::pin(async move {
+            self.may_change()?;
+            let published = self.published().await?;
+            let secret = self.secret_in(&published.state)?;
+            // As AWSCURRENT is, or applications would not find it where they look.
+            let current = secret.holder(&StagingLabel::Current).and_then(|id| secret.version(id));
+            let kind =
+                current.and_then(|entry| entry.version.value.as_ref()).map_or(ValueKind::String, |value| value.kind);
+            self.write(SecretValue::new(kind, value)).await
+        })
+    }
+
+    fn finish(&self) -> Answering<'_, ()> {
+        Box::pin(async move {
+            self.may_change()?;
+            for _ in 0..limits::DECISIONS_PER_REQUEST {
+                let published = self.published().await?;
+                let secret = self.secret_in(&published.state)?;
+                let current = secret.holder(&StagingLabel::Current);
+                if current == Some(&self.token) {
+                    return Ok(());
+                }
+                if secret.holder(&StagingLabel::Pending) != Some(&self.token) {
+                    return Err(Failure::new("the rotation has been ended"));
+                }
+                let command = Command::UpdateSecretVersionStage(state::UpdateSecretVersionStage {
+                    target: self.arn.clone(),
+                    label: StagingLabel::Current,
+                    move_to: Some(self.token.clone()),
+                    // If the secret gets another value meanwhile, this is refused.
+                    remove_from: current.cloned(),
+                });
+                if self.propose(&published, command).await? {
+                    return Ok(());
+                }
+            }
+            Err(Failure::new("the secret keeps changing"))
+        })
+    }
+
+    fn must_lead(&self) -> Answering<'_, ()> {
+        Box::pin(async move {
+            let term = self.may_change()?;
+            let published = self.published().await?;
+            // The caller that ended the rotation was told that it is over.
+            let is_it = |job: &Arc<RotationJob>| {
+                job.is_under_way() && job.token == self.token && (job.task == RotationTask::RollBack) == self.goes_back
+            };
+            if !published.state.rotation_job(self.secret).is_some_and(is_it) {
+                return Err(Failure::new("the rotation has been ended"));
+            }
+            match self.door.replicated.leading_term() {
+                Some(leading) if leading == term => Ok(()),
+                _ => Err(Failure::new("this node does not lead the cluster any more")),
+            }
+        })
+    }
+}
+
+pub(super) fn deadline() -> Instant {
+    Instant::now() + limits::REQUEST_DEADLINE
+}
+
+pub(super) fn no_quorum(_: NoQuorum) -> Failure {
+    Failure::new("there is no quorum")
+}
+
+fn told(error: ApiError) -> Failure {
+    Failure::new(error.message)
+}

@@ -1,0 +1,14 @@
+//! Authorization targets and condition keys of rotation requests.
+
+use super::validate::{CancelRotateSecretRequest, RotateSecretRequest};
+use crate::secrets::targets::on_their_secret;
+
+on_their_secret! {
+    CancelRotateSecretRequest;
+
+    RotateSecretRequest: |request, keys, _view| {
+        keys.set_some("secretsmanager:RotationLambdaARN", request.function.as_deref());
+        keys.flag("secretsmanager:ModifyRotationRules", !matches!(request.rules, Ok(None)));
+        keys.flag("secretsmanager:RotateImmediately", request.immediately);
+    };
+}

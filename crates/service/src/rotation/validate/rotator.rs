@@ -1,0 +1,117 @@
+//! Rotators: the configuration that an administrator has described.
+
+use std::time::Duration;
+
+use rotators::{Config, Database, Kind, Reach};
+use types::{ApiError, ErrorCode, TlsMode, limits};
+
+use crate::rotation::messages::{BuiltInInput, RotatorInput};
+
+const NO_KIND: &str = "A rotator needs one of built_in, lambda_url and grpc_url.";
+const NO_TLS_MODE: &str = "Only a built-in rotator has a TLS mode: others have TLS by their URL.";
+
+/// Reads the configuration of a rotator. It may still be one that cannot be used.
+pub(crate) fn rotator(input: RotatorInput) -> Result<Config, ApiError> {
+    let invalid = |message| Err(ApiError::new(ErrorCode::InvalidParameter, message));
+    let tls_mode = input.tls_mode.as_deref().map(tls_mode).transpose()?;
+    let kind = match (input.built_in, input.lambda_url, input.grpc_url) {
+        (Some(built_in), None, None) => self::built_in(built_in, tls_mode)?,
+        (None, Some(_), None) | (None, None, Some(_)) if tls_mode.is_some() => return invalid(NO_TLS_MODE),
+        (None, Some(url), None) => Kind::Lambda { url },
+        (None, None, Some(url)) => Kind::Grpc { url },
+        _ => return invalid(NO_KIND),
+    };
+    let timeout = match input.timeout_ms.unwrap_or_default() {
+        0 => limits::DEFAULT_ROTATION_STEP,
+        milliseconds => Duration::from_millis(milliseconds.cast_unsigned()),
+    };
+    let at_once = match input.at_once.unwrap_or_default() {
+        0 => default_at_once(&kind),
+        steps => u32::try_from(steps).unwrap_or(u32::MAX),
+    };
+    Ok(Config { kind, ca: input.ca, timeout, at_once })
+}
+
+fn built_in(input: BuiltInInput, tls_mode: Option<TlsMode>) -> Result<Kind, ApiError> {
+    let database = match input.database.as_deref() {
+        Some("postgres") => Database::Postgres,
+        Some("mysql") => Database::MySql,
+        Some("mongodb") => Database::MongoDb,
+        _ => return Err(ApiError::validation("The database of a built-in rotator is postgres, mysql or mongodb.")),
+    };
+    let reach = Reach {
+        hosts: input.allow_hosts.unwrap_or_default(),
+        cidrs: input.allow_cidrs.unwrap_or_default(),
+        users: input.allow_users.unwrap_or_default(),
+        master_secrets: input.master_secrets.unwrap_or_default(),
+    };
+    Ok(Kind::BuiltIn { database, reach, tls_mode })
+}
+
+/// Functions of Lambda under its runtime interface emulator take one call at a time.
+const fn default_at_once(kind: &Kind) -> u32 {
+    match kind {
+        Kind::Lambda { .. } => 1,
+        Kind::BuiltIn { .. } | Kind::Grpc { .. } => limits::DEFAULT_ROTATOR_STEPS_AT_ONCE,
+    }
+}
+
+fn tls_mode(name: &str) -> Result<TlsMode, ApiError> {
+    let unknown = || ApiError::validation("The TLS mode is disable, prefer, require, verify-ca or verify-full.");
+    TlsMode::named(name).ok_or_else(unknown)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn texts(text: &str) -> Option<Vec<String>> {
+        Some(vec![text.to_owned()])
+    }
+
+    fn postgres() -> RotatorInput {
+        let built_in = BuiltInInput {
+            database: Some("postgres".to_owned()),
+            allow_hosts: texts("db"),
+            allow_cidrs: texts("10.0.0.0/8"),
+            allow_users: texts("app"),
+            master_secrets: texts("arn:m"),
+        };
+        RotatorInput { built_in: Some(built_in), ..RotatorInput::default() }
+    }
+
+    #[test]
+    fn a_rotator_keeps_what_it_may_reach() {
+        let input = RotatorInput {
+            ca: Some("PEM".to_owned()),
+            timeout_ms: Some(9_000),
+            at_once: Some(3),
+            tls_mode: Some("verify-ca".to_owned()),
+            ..postgres()
+        };
+        let one = |text: &str| vec![text.to_owned()];
+        let reach =
+            Reach { hosts: one("db"), cidrs: one("10.0.0.0/8"), users: one("app"), master_secrets: one("arn:m") };
+        let kind = Kind::BuiltIn { database: Database::Postgres, reach, tls_mode: Some(TlsMode::VerifyCa) };
+        let config = Config { kind, ca: Some("PEM".to_owned()), timeout: Duration::from_secs(9), at_once: 3 };
+        assert_eq!(rotator(input).unwrap(), config);
+    }
+
+    #[test]
+    fn what_is_left_out_has_a_default_and_one_kind_is_needed() {
+        let url = || Some("http://f:8080".to_owned());
+        let lambda = || RotatorInput { lambda_url: url(), ..RotatorInput::default() };
+        let kind = Kind::Lambda { url: "http://f:8080".to_owned() };
+        let config = Config { kind, ca: None, timeout: limits::DEFAULT_ROTATION_STEP, at_once: 1 };
+        assert_eq!(rotator(lambda()).unwrap(), config);
+        let refused = [
+            RotatorInput::default(),
+            RotatorInput { grpc_url: url(), ..lambda() },
+            RotatorInput { lambda_url: url(), ..postgres() },
+            RotatorInput { tls_mode: Some("require".to_owned()), ..lambda() },
+        ];
+        for input in refused {
+            assert_eq!(rotator(input).unwrap_err().code, ErrorCode::InvalidParameter);
+        }
+    }
+}

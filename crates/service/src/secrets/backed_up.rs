@@ -1,0 +1,94 @@
+//! Secrets that are not in the state: those in a backup, and those that a recovery is about to create.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use policy::{Kind, Policy};
+use state::{Document, Secret, Version};
+use types::{ApiError, ErrorCode, StagingLabel};
+
+use crate::pipeline::View;
+use crate::pipeline::authorize::{Conditions, Object, SecretObject, Target};
+
+/// A secret as a backup has it. Decisions use its ARN, tags and policy, never those of a namesake in the state.
+pub(crate) struct SavedSecret {
+    given: String,
+    secret: Arc<Secret>,
+    /// Never absent: a decision would then look for the policy in the state.
+    policy: Arc<Policy>,
+    current: Option<Arc<Version>>,
+}
+
+impl SavedSecret {
+    /// `given` is the name that the caller used, for denials.
+    ///
+    /// # Errors
+    /// Those of [`no_policy`].
+    pub(crate) fn new(
+        given: &str,
+        secret: Arc<Secret>,
+        policy: Option<&Document>,
+        current: Option<Arc<Version>>,
+    ) -> Result<Self, ApiError> {
+        let policy = policy.map_or_else(|| no_policy().map(Arc::new), |policy| Ok(policy.parsed()))?;
+        Ok(Self { given: given.to_owned(), secret, policy, current })
+    }
+
+    pub(crate) fn secret(&self) -> &Secret {
+        &self.secret
+    }
+
+    /// The version that had the label AWSCURRENT.
+    pub(crate) fn current(&self) -> Option<&Version> {
+        self.current.as_deref()
+    }
+}
+
+impl Target for SavedSecret {
+    fn resource(&self) -> Option<&str> {
+        Some(&self.given)
+    }
+
+    fn object<'v>(&'v self, _: &'v View<'_>) -> Object<'v> {
+        object(&self.secret, &self.policy)
+    }
+
+    fn conditions<'v>(&'v self, keys: &mut Conditions<'_, 'v>, _: &'v View<'_>) {
+        keys.set("secretsmanager:VersionStage", StagingLabel::Current.as_str());
+    }
+}
+
+/// A secret that does not exist yet, to find out whether the caller can complete it before anything is written.
+pub(crate) struct PlannedSecret {
+    pub(crate) secret: Arc<Secret>,
+    pub(crate) policy: Arc<Policy>,
+    /// `BlockPublicPolicy`, if the decision is on PutResourcePolicy.
+    pub(crate) blocks_public_policy: Option<bool>,
+}
+
+impl Target for PlannedSecret {
+    fn resource(&self) -> Option<&str> {
+        Some(self.secret.name.as_str())
+    }
+
+    fn object<'v>(&'v self, _: &'v View<'_>) -> Object<'v> {
+        object(&self.secret, &self.policy)
+    }
+
+    fn conditions<'v>(&'v self, keys: &mut Conditions<'_, 'v>, _: &'v View<'_>) {
+        keys.set_some("secretsmanager:BlockPublicPolicy", self.blocks_public_policy.map(|blocks| blocks.to_string()));
+    }
+}
+
+fn object<'v>(secret: &'v Arc<Secret>, policy: &'v Arc<Policy>) -> Object<'v> {
+    Object::Secret(SecretObject { arn: Cow::Borrowed(secret.arn.as_str()), secret: Some(secret), policy: Some(policy) })
+}
+
+/// A resource policy that neither allows nor denies anything.
+///
+/// # Errors
+/// InternalService if the grammar rejects the constant text.
+pub(crate) fn no_policy() -> Result<Policy, ApiError> {
+    let text = r#"{"Statement":{"Effect":"Deny","Principal":"*","Action":"none:None","Resource":"*"}}"#;
+    Policy::parse(text, Kind::Resource).map_err(|_| ErrorCode::InternalService.into())
+}

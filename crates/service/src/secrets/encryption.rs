@@ -1,0 +1,231 @@
+//! The use of keys by secrets, for which the caller needs the permission: to read a value, to write one, or to have one
+//! used.
+//!
+//! The cluster rotates secrets as itself, and no policy is asked then. So the permission is asked of the caller that
+//! configures the rotation, for the secret and its key together ([`may_have_value_used`]). A function of the user's own
+//! calls with its own credentials, like every client.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use state::{EncryptionKey, KeyVersion, SealedValue, Secret, State, Version, VersionWrap};
+use types::{ApiError, ErrorCode, KeyId, SecretArn, StagingLabel, VersionId};
+
+use super::backed_up::SavedSecret;
+use super::default_key::{customer_key, key_of};
+use crate::pipeline::View;
+use crate::pipeline::authorize::{Action, Authorized, Target, authorize, may_use_key};
+use crate::pipeline::vault::{SealingKeys, SecretValue, VersionOf, Wrapped, cannot_decrypt};
+
+/// The version in the encryption context of a request that only asks whether a key may be used.
+const VALIDATION: &str = "RequestToValidateKeyAccess";
+const KEY_IS_GONE: &str = "The encryption key of that value was destroyed, and no backup brings it back.";
+
+/// Seals a new version's value, if the caller may make data keys under the key of the secret. The keys of its replicas
+/// were asked for when these were made.
+///
+/// # Errors
+/// AccessDenied; EncryptionFailure when the key cannot be used.
+pub(super) fn seal(
+    keys: &SealingKeys<'_>,
+    of: &VersionOf<'_>,
+    value: &SecretValue,
+    view: &View<'_>,
+) -> Result<SealedValue, ApiError> {
+    may_encrypt(keys.own, of.arn, of.version, view)?;
+    view.vault.seal(view.state(), keys, of, value)
+}
+
+/// Opens a version's value, if it has one and the caller may use its key.
+///
+/// # Errors
+/// AccessDenied; DecryptionFailure.
+pub(super) fn open(secret: &Secret, version: &Version, view: &View<'_>) -> Result<Option<SecretValue>, ApiError> {
+    let Some(sealed) = &version.value else { return Ok(None) };
+    let Some(wrap) = view.state().used_wrap(secret, version) else { return Ok(None) };
+    may_open(secret, version, view)?;
+    let arn = view.state().sealed_under(secret, version);
+    let wrapped = Wrapped { arn, version: &version.id, by: wrap.by, wrapped_key: wrap.wrapped_key };
+    view.vault.open(view.state(), &wrapped, sealed.kind, &sealed.ciphertext).map(Some)
+}
+
+/// Opens the value of a version that is in a backup, if the caller may use its key too.
+///
+/// # Errors
+/// InvalidRequest without a value, AccessDenied, DecryptionFailure.
+pub(crate) fn saved_value(saved: &Authorized<'_, SavedSecret>, view: &View<'_>) -> Result<SecretValue, ApiError> {
+    let no_value = || ApiError::new(ErrorCode::InvalidRequest, "The secret had no value at that time.");
+    let (secret, version) = (saved.secret(), saved.current().ok_or_else(no_value)?);
+    let sealed = version.value.as_ref().ok_or_else(no_value)?;
+    if view.state().encryption_key(&sealed.key).is_none() {
+        return Err(ApiError::new(ErrorCode::DecryptionFailure, KEY_IS_GONE));
+    }
+    let arn = version.sealed_under.as_ref().unwrap_or(&secret.arn);
+    may_decrypt(sealed.key, arn, &version.id, view)?;
+    let by = sealed.wrapped_by();
+    let wrapped = Wrapped { arn, version: &version.id, by, wrapped_key: &sealed.wrapped_key };
+    view.vault.open(view.state(), &wrapped, sealed.kind, &sealed.ciphertext)
+}
+
+/// Checks that the caller may have the current value of a secret used, by a rotator or any other service of the
+/// cluster. The action on the secret and the use of the key are both needed, since neither is enough.
+///
+/// A secret that is not there, or has no value, has nothing to use. Its key is asked for as soon as it has one.
+///
+/// # Errors
+/// AccessDenied; DecryptionFailure for a replica whose own key cannot be used.
+pub(crate) fn may_have_value_used<T: Target>(
+    action: Action,
+    request: &T,
+    secret: Option<&Secret>,
+    view: &View<'_>,
+) -> Result<(), ApiError> {
+    authorize(view, action, request, &mut None)?;
+    let Some(secret) = secret else { return Ok(()) };
+    match secret.holder(&StagingLabel::Current).and_then(|current| secret.version(current)) {
+        Some(entry) if entry.version.value.is_some() => may_open(secret, &entry.version, view),
+        _ => match key_of(secret, view.state()) {
+            Some(key) => may_use_key(view, Action::Decrypt, key, || context(&secret.arn, VALIDATION)),
+            None => Ok(()),
+        },
+    }
+}
+
+/// A KMS action that Secrets Manager takes in the name of a caller.
+pub(crate) struct KeyUse<'a> {
+    pub(crate) action: Action,
+    pub(crate) key: &'a EncryptionKey,
+    /// The encryption context.
+    pub(crate) context: BTreeMap<String, String>,
+}
+
+/// The KMS actions that every request for `action` on the current value of a secret needs, for tools that predict
+/// decisions.
+pub(crate) fn key_uses<'a>(action: Action, secret: &Secret, state: &'a State) -> Vec<KeyUse<'a>> {
+    let own = key_of(secret, state);
+    let of = |action, key: &'a Arc<EncryptionKey>, arn: &SecretArn, version: &str| KeyUse {
+        action,
+        key,
+        context: context(arn, version),
+    };
+    let current = secret.holder(&StagingLabel::Current).and_then(|current| secret.version(current));
+    let decrypt = || match current.and_then(|entry| Some((&entry.version, state.used_wrap(secret, &entry.version)?))) {
+        Some((version, wrap)) => {
+            let keys = own.filter(|_| wrap.is_borrowed).into_iter().chain(state.encryption_key(&wrap.by.key));
+            keys.map(|key| of(Action::Decrypt, key, state.sealed_under(secret, version), version.id.as_str())).collect()
+        }
+        None => Vec::from_iter(own.map(|key| of(Action::Decrypt, key, &secret.arn, VALIDATION))),
+    };
+    let encrypt = own.map(|key| of(Action::GenerateDataKey, key, &secret.arn, VALIDATION));
+    match action {
+        Action::GetSecretValue => decrypt(),
+        Action::PutSecretValue => Vec::from_iter(encrypt),
+        Action::RotateSecret => decrypt().into_iter().chain(encrypt).collect(),
+        _ => Vec::new(),
+    }
+}
+
+/// The key that opens the current value of a secret, if it has one.
+pub(crate) fn key_of_current<'a>(secret: &Secret, state: &'a State) -> Option<&'a Arc<EncryptionKey>> {
+    let current = secret.holder(&StagingLabel::Current).and_then(|current| secret.version(current))?;
+    let wrap = state.used_wrap(secret, &current.version)?;
+    state.encryption_key(&wrap.by.key)
+}
+
+/// Returns whether the keys that decide on the current value of a secret are what they were at a log index. A grant
+/// that was made since leaves no trace in its key.
+pub(crate) fn has_same_keys(secret: &Secret, state: &State, since: u64) -> bool {
+    let is_same = |key: &Arc<EncryptionKey>| key.changed_at.max(key.tagged_at) <= since;
+    // A replica may open its value by the key of its primary, and needs its own nevertheless.
+    let own = secret.kms_key_id.as_ref().and_then(|key| customer_key(key, state));
+    secret.key_changed_at <= since && own.is_none_or(is_same) && key_of_current(secret, state).is_none_or(is_same)
+}
+
+/// Checks that the caller may use the key that opens a version. If that key is the primary's, the caller also needs the
+/// key that the secret shows.
+fn may_open(secret: &Secret, version: &Version, view: &View<'_>) -> Result<(), ApiError> {
+    let Some(wrap) = view.state().used_wrap(secret, version) else { return Ok(()) };
+    let arn = view.state().sealed_under(secret, version);
+    if wrap.is_borrowed {
+        may_use_own_key(secret, arn, &version.id, view)?;
+    }
+    may_decrypt(wrap.by.key, arn, &version.id, view)
+}
+
+/// Returns whether the caller may make a data key for a version.
+///
+/// # Errors
+/// AccessDenied.
+pub(crate) fn may_encrypt(
+    key: &EncryptionKey,
+    arn: &SecretArn,
+    version: &VersionId,
+    view: &View<'_>,
+) -> Result<(), ApiError> {
+    may_use_key(view, Action::GenerateDataKey, key, || context(arn, version.as_str()))
+}
+
+/// The data key of a version under another key, if the version has a value: as it is where that has wrapped it, and
+/// absent where it cannot be opened.
+pub(super) fn under(secret: &Secret, version: &Version, key: &EncryptionKey, view: &View<'_>) -> Option<VersionWrap> {
+    let (state, value) = (view.state(), version.value.as_ref()?);
+    let from = value.wrapped_by();
+    let arn = state.sealed_under(secret, version);
+    let wrapped = Wrapped { arn, version: &version.id, by: from, wrapped_key: &value.wrapped_key };
+    let wrapped_key = match from == newest(key) {
+        true => Some(value.wrapped_key.clone()),
+        false => view.vault.rewrap(state, &wrapped, key).inspect_err(|unopened| unopened.log(from)).ok(),
+    };
+    Some(VersionWrap { version: version.id.clone(), from, wrapped_key })
+}
+
+/// The newest material of a key.
+pub(super) fn newest(key: &EncryptionKey) -> KeyVersion {
+    KeyVersion { key: key.id, material: key.newest_material() }
+}
+
+/// Checks that the caller may put a secret under a key. As on AWS, both uses of the key are asked for, with a version
+/// that does not exist, before anything is wrapped.
+///
+/// # Errors
+/// AccessDenied.
+pub(super) fn may_put_under(key: &EncryptionKey, arn: &SecretArn, view: &View<'_>) -> Result<(), ApiError> {
+    for action in [Action::GenerateDataKey, Action::Decrypt] {
+        may_use_key(view, action, key, || context(arn, VALIDATION))?;
+    }
+    Ok(())
+}
+
+/// Returns whether the caller may open the data key of a version. A key that is gone opens nothing, which is said
+/// elsewhere.
+///
+/// # Errors
+/// AccessDenied.
+pub(super) fn may_decrypt(key: KeyId, arn: &SecretArn, version: &VersionId, view: &View<'_>) -> Result<(), ApiError> {
+    let Some(key) = view.state().encryption_key(&key) else { return Ok(()) };
+    may_use_key(view, Action::Decrypt, key, || context(arn, version.as_str()))
+}
+
+/// Checks that the caller may decrypt with the key that a secret shows. A value that opens by the wrap of another
+/// region must not get round that key.
+///
+/// # Errors
+/// AccessDenied, DecryptionFailure.
+pub(super) fn may_use_own_key(
+    secret: &Secret,
+    arn: &SecretArn,
+    version: &VersionId,
+    view: &View<'_>,
+) -> Result<(), ApiError> {
+    let Some(key) = &secret.kms_key_id else { return Ok(()) };
+    match customer_key(key, view.state()) {
+        Some(key) if key.is_enabled() => may_decrypt(key.id, arn, version, view),
+        _ => Err(cannot_decrypt()),
+    }
+}
+
+/// The encryption context that AWS binds the data key of a version to, as policies of keys name it.
+fn context(arn: &SecretArn, version: &str) -> BTreeMap<String, String> {
+    let pair = |key: &str, value: &str| (key.to_owned(), value.to_owned());
+    BTreeMap::from([pair("SecretARN", arn.as_str()), pair("SecretVersionId", version)])
+}

@@ -1,0 +1,48 @@
+//! TagResource and UntagResource.
+
+use state::{Applied, Command};
+use types::ApiError;
+
+use super::messages::{TagResourceInput, UntagResourceInput};
+use super::validate::{self, TagResourceRequest, UntagResourceRequest};
+use crate::pipeline::authorize::{Authorized, must_keep_access};
+use crate::pipeline::macros::use_case;
+use crate::pipeline::{Plan, UseCase, View, Write};
+
+use_case! {
+    /// Sets tags of a secret.
+    TagResource(TagResourceInput => TagResourceRequest) -> () = validate::tag_resource;
+}
+
+impl Write for TagResource {
+    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        let secret = view.live_primary(&request.secret)?;
+        // `apply` decides whether there is room for more tags.
+        let tagged = secret.tagged(request.tags.clone(), usize::MAX)?;
+        must_keep_access(view, Self::ACTION, &**request, &tagged.into())?;
+        let target = secret.arn.clone();
+        Ok(Plan::Propose(Command::TagResource(state::TagResource { target, tags: request.tags.clone() })))
+    }
+
+    fn output(applied: Applied, _: &Self::Request, _: &View<'_>) -> Option<Self::Output> {
+        super::secret_output(applied).map(drop)
+    }
+}
+
+use_case! {
+    /// Removes tags of a secret.
+    UntagResource(UntagResourceInput => UntagResourceRequest) -> () = validate::untag_resource;
+}
+
+impl Write for UntagResource {
+    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        let secret = view.live_primary(&request.secret)?;
+        must_keep_access(view, Self::ACTION, &**request, &secret.untagged(&request.keys).into())?;
+        let target = secret.arn.clone();
+        Ok(Plan::Propose(Command::UntagResource(state::UntagResource { target, keys: request.keys.clone() })))
+    }
+
+    fn output(applied: Applied, _: &Self::Request, _: &View<'_>) -> Option<Self::Output> {
+        super::secret_output(applied).map(drop)
+    }
+}

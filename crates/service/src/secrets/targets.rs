@@ -1,0 +1,193 @@
+//! The objects and the condition keys of requests for secrets: the table "Actions, resources, and condition keys for
+//! AWS Secrets Manager" of the service authorization reference.
+
+use std::borrow::Cow;
+
+use state::DeleteMode;
+use types::{AccountId, SecretArn, StagingLabel};
+
+use super::validate::{
+    AskedReplicas, BatchGetSecretValueRequest, CreateSecretRequest, CrossAccountReplicaRequest,
+    DeleteResourcePolicyRequest, DeleteSecretRequest, DescribeSecretRequest, GetRandomPasswordRequest,
+    GetResourcePolicyRequest, GetSecretValueRequest, ListResourcePoliciesRequest, ListSecretVersionIdsRequest,
+    ListSecretsRequest, PutResourcePolicyRequest, PutSecretValueRequest, RemoveRegionsFromReplicationRequest,
+    ReplicateSecretToRegionsRequest, StopReplicationToReplicaRequest, TagResourceRequest, UntagResourceRequest,
+    UpdateSecretRequest, UpdateSecretVersionStageRequest, ValidateResourcePolicyRequest,
+};
+use crate::pipeline::View;
+use crate::pipeline::authorize::object::{KeyObject, Object, SecretObject};
+use crate::pipeline::authorize::{Conditions, Target};
+use crate::pipeline::macros::no_resource;
+use crate::pipeline::resource_id::{KeyTarget, SecretTarget};
+
+const VERSION_STAGE: &str = "secretsmanager:VersionStage";
+
+/// Requests on the secret in their member `secret`, each with its condition keys if it has some.
+macro_rules! on_their_secret {
+    ($($request:ty $(: |$given:ident, $keys:ident, $view:ident| $conditions:expr)?;)+) => {
+        $(impl $crate::pipeline::authorize::Target for $request {
+            fn resource(&self) -> Option<&str> {
+                Some(&self.secret.given)
+            }
+
+            fn object<'v>(&'v self, view: &'v $crate::pipeline::View<'_>) -> $crate::pipeline::authorize::Object<'v> {
+                $crate::pipeline::authorize::Object::Secret($crate::pipeline::authorize::SecretObject::of(&self.secret, view))
+            }
+
+            fn owner(&self) -> Option<::types::AccountId> {
+                self.secret.owner()
+            }
+
+            $(fn conditions<'v>(
+                &'v self,
+                $keys: &mut $crate::pipeline::authorize::Conditions<'_, 'v>,
+                $view: &'v $crate::pipeline::View<'_>,
+            ) {
+                let $given = self;
+                $conditions
+            })?
+        })+
+    };
+}
+
+pub(crate) use on_their_secret;
+
+on_their_secret! {
+    CrossAccountReplicaRequest;
+    DeleteResourcePolicyRequest;
+    DescribeSecretRequest;
+    GetResourcePolicyRequest;
+    ListResourcePoliciesRequest;
+    ListSecretVersionIdsRequest;
+    PutSecretValueRequest;
+    RemoveRegionsFromReplicationRequest;
+    StopReplicationToReplicaRequest;
+
+    GetSecretValueRequest: |request, keys, _view| {
+        keys.set_some("secretsmanager:VersionId", request.version_id.as_ref().map(|id| id.as_str()));
+        // AWS's default counts like a given value: a policy of "only AWSCURRENT" must hold for requests that name no
+        // label.
+        let stage = request.version_stage.as_ref();
+        let stage = stage.or(request.version_id.is_none().then_some(&StagingLabel::Current));
+        keys.set_some(VERSION_STAGE, stage.map(StagingLabel::as_str));
+    };
+
+    UpdateSecretVersionStageRequest: |request, keys, _view| keys.set(VERSION_STAGE, request.label.as_str());
+
+    DeleteSecretRequest: |request, keys, _view| {
+        keys.flag("secretsmanager:ForceDeleteWithoutRecovery", request.mode == DeleteMode::Force);
+        if let DeleteMode::Window { days } = request.mode {
+            keys.set("secretsmanager:RecoveryWindowInDays", days.to_string());
+        }
+    };
+
+    PutResourcePolicyRequest: |request, keys, _view| {
+        keys.flag("secretsmanager:BlockPublicPolicy", request.block_public_policy);
+    };
+
+    ReplicateSecretToRegionsRequest: |request, keys, _view| replicas(&request.replicas, keys);
+
+    TagResourceRequest: |request, keys, _view| keys.request_tags(&request.tags);
+
+    UntagResourceRequest: |request, keys, _view| {
+        keys.set_many("aws:TagKeys", request.keys.iter().map(|key| &**key));
+    };
+
+    UpdateSecretRequest: |request, keys, view| {
+        keys.set_some("secretsmanager:Description", request.description.as_deref());
+        key(request.kms_key_id.as_deref(), keys, view);
+    };
+}
+
+impl Target for CreateSecretRequest {
+    fn resource(&self) -> Option<&str> {
+        Some(self.name.as_str())
+    }
+
+    /// The secret that there will be.
+    fn object<'v>(&'v self, _: &'v View<'_>) -> Object<'v> {
+        Object::Secret(SecretObject { arn: Cow::Borrowed(self.arn.as_str()), secret: None, policy: None })
+    }
+
+    fn conditions<'v>(&'v self, keys: &mut Conditions<'_, 'v>, view: &'v View<'_>) {
+        keys.set("secretsmanager:Name", self.name.as_str());
+        keys.set_some("secretsmanager:Description", self.description.as_deref());
+        key(self.kms_key_id.as_deref(), keys, view);
+        keys.request_tags(&self.tags);
+        // A caller that may do everything to secrets with some tag may also make them.
+        keys.tags("secretsmanager:ResourceTag/", &self.tags);
+        keys.tags("aws:ResourceTag/", &self.tags);
+        replicas(&self.replicas, keys);
+    }
+}
+
+fn replicas<'v>(asked: &'v AskedReplicas, keys: &mut Conditions<'_, 'v>) {
+    keys.set_many(
+        "secretsmanager:AddReplicaRegions",
+        asked.regions.iter().filter_map(|asked| Some(asked.region.as_ref()?.as_str())),
+    );
+    keys.flag("secretsmanager:ForceOverwriteReplicaSecret", asked.force);
+}
+
+fn key<'v>(given: Option<&'v str>, keys: &mut Conditions<'_, 'v>, view: &'v View<'_>) {
+    let Some(given) = given.filter(|given| !given.is_empty()) else { return };
+    keys.set("secretsmanager:KmsKeyId", given);
+    if let Ok(target) = KeyTarget::parse(given.to_owned(), &view.namespace) {
+        keys.set("secretsmanager:KmsKeyArn", KeyObject::arn_of(&target, view));
+    }
+}
+
+no_resource!(BatchGetSecretValueRequest, GetRandomPasswordRequest, ListSecretsRequest);
+
+impl Target for ValidateResourcePolicyRequest {
+    fn resource(&self) -> Option<&str> {
+        self.secret.as_ref().map(|secret| secret.given.as_str())
+    }
+
+    fn object<'v>(&'v self, view: &'v View<'_>) -> Object<'v> {
+        self.secret.as_ref().map_or(Object::Any, |secret| Object::Secret(SecretObject::of(secret, view)))
+    }
+
+    fn owner(&self) -> Option<AccountId> {
+        self.secret.as_ref().and_then(SecretTarget::owner)
+    }
+}
+
+/// The current value of a secret, read for BatchGetSecretValue.
+pub(crate) enum CurrentValue<'r> {
+    /// Of a secret that the request names.
+    Named(&'r SecretTarget),
+    /// Of one that its filters found.
+    Found(&'r SecretArn),
+}
+
+impl Target for CurrentValue<'_> {
+    fn resource(&self) -> Option<&str> {
+        Some(match self {
+            Self::Named(target) => &target.given,
+            Self::Found(arn) => arn.as_str(),
+        })
+    }
+
+    fn object<'v>(&'v self, view: &'v View<'_>) -> Object<'v> {
+        Object::Secret(match self {
+            Self::Named(target) => SecretObject::of(target, view),
+            Self::Found(arn) => {
+                let secret = view.state().secret_by_arn(arn);
+                SecretObject { arn: Cow::Borrowed(arn.as_str()), secret, policy: None }
+            }
+        })
+    }
+
+    fn owner(&self) -> Option<AccountId> {
+        match self {
+            Self::Named(target) => target.owner(),
+            // Filters look at home only.
+            Self::Found(_) => None,
+        }
+    }
+
+    fn conditions<'v>(&'v self, keys: &mut Conditions<'_, 'v>, _: &'v View<'_>) {
+        keys.set(VERSION_STAGE, StagingLabel::Current.as_str());
+    }
+}

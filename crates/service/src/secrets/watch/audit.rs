@@ -1,0 +1,65 @@
+//! The audit records of a watch, other than those of the values that it reads.
+
+use ::audit::{Resource, Value};
+use state::Secret;
+use types::limits;
+
+use super::request::WatchRequest;
+use super::visibility::target;
+use crate::pipeline::audit::OpenRecord;
+use crate::pipeline::authorize::{Action, authorize};
+use crate::pipeline::replicated::Replicated;
+use crate::pipeline::resource_id::SecretTarget;
+use crate::pipeline::{Door, View};
+use crate::secrets::validate::DescribeSecretRequest;
+
+const SECRET_TYPE: &str = "AWS::SecretsManager::Secret";
+/// Bytes of a resource in a record, other than its ARN and name.
+const RESOURCE_OVERHEAD_BYTES: usize = 64;
+
+/// Names the watched secrets and prefixes in the record that opens a watch.
+///
+/// A record has a size limit, and it counts the secrets that do not fit. Existing secrets come first, so that invented
+/// names cannot displace them.
+pub(super) fn describe(request: &WatchRequest, view: &View<'_>, record: &mut OpenRecord<'_>) {
+    let mut resources: Vec<_> = request.targets.iter().map(|target| resource(&target.secret, view)).collect();
+    resources.sort_by(|(exists, one), (other_exists, other)| (other_exists, &one.arn).cmp(&(exists, &other.arn)));
+    resources.dedup_by(|(_, one), (_, other)| one.arn == other.arn);
+    let (total, mut bytes) = (resources.len(), 0);
+    let fits = |resource: &Resource| {
+        bytes += RESOURCE_OVERHEAD_BYTES + resource.arn.len() + resource.name.as_ref().map_or(0, String::len);
+        bytes <= limits::PARAMETERS_BYTES
+    };
+    record.resources = resources.into_iter().map(|(_, resource)| resource).take_while(fits).collect();
+
+    let prefixes = request.prefixes.iter().cloned().map(Value::Text).collect();
+    let mut details = vec![
+        ("namePrefixes".to_owned(), Value::List(prefixes)),
+        ("includeValues".to_owned(), Value::Flag(request.with_values)),
+    ];
+    if let Ok(omitted @ 1..) = i64::try_from(total - record.resources.len()) {
+        details.push(("omittedResources".to_owned(), Value::Whole(omitted)));
+    }
+    record.details.push(("watch".to_owned(), Value::Map(details)));
+}
+
+/// Returns whether a secret exists in the caller's account, and its entry in the record. Secrets of other accounts are
+/// not looked up: the record must not reveal whether they exist.
+fn resource(target: &SecretTarget, view: &View<'_>) -> (bool, Resource) {
+    let (kind, account) = (SECRET_TYPE.to_owned(), Some(view.namespace.account));
+    match view.secret(target) {
+        Ok(secret) => {
+            (true, Resource { kind, arn: secret.arn.to_string(), name: Some(secret.name.to_string()), account })
+        }
+        Err(_) => (false, Resource { kind, arn: target.given.clone(), name: None, account: None }),
+    }
+}
+
+/// Records that the watcher may not describe a secret of its own account, and so does not get its value.
+pub(super) async fn record_denial<R: Replicated>(door: &Door<R>, secret: &Secret, view: &View<'_>) {
+    let mut record = door.open_record(Action::DescribeSecret, view.caller);
+    (record.principal, record.session) = (Some(view.principal.clone()), view.session.clone());
+    let request = DescribeSecretRequest { secret: target(&secret.arn) };
+    let decided = authorize(view, Action::DescribeSecret, &request, &mut record.decision).map(drop);
+    let _denial = record.end(decided).await;
+}

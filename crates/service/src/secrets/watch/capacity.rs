@@ -1,0 +1,102 @@
+//! The slots and the memory that watches hold for as long as they last.
+//!
+//! A watch by names needs no permission, so any principal can open one. Each account therefore has a share of every
+//! pool, and each principal a smaller share of the memory.
+
+use tasks::{FairPool, Permit, PoolLimits};
+use types::{AccountId, ApiError, ErrorCode, Principal, limits};
+
+/// Bytes that all watches of a node hold for their names, prefixes and marks.
+pub(super) const WATCH_BYTES: usize = 96 << 20;
+/// The share of one account. It covers [`limits::WATCHES_PER_PRINCIPAL`].
+const ACCOUNT_SHARE_PERCENT: u8 = 90;
+/// The share of [`WATCH_BYTES`] for the requests of one principal.
+const PRINCIPAL_SHARE_PERCENT: u8 = 75;
+
+const NO_SLOT: &str = "The node has no capacity for another watch of this account. Try another node.";
+const NO_MEMORY: &str = "The caller's watches on this node have used up their share of memory. Watch a prefix instead \
+                         of many names, or try another node.";
+const TOO_MANY_SECRETS: &str = "The watches of this account cover as many secrets as the node can track for it. Try \
+                                another node, or watch fewer secrets.";
+
+/// The owner of a share; `None` is the cluster itself.
+type Account = Option<AccountId>;
+
+/// The pools of one node.
+pub(super) struct Capacity {
+    slots: FairPool<Account>,
+    bytes: FairPool<Account>,
+    bytes_by_principal: FairPool<String>,
+    secrets: FairPool<Account>,
+}
+
+/// The part of [`Capacity`] that one watch holds.
+pub(super) struct Reservation {
+    _slot: Permit<Account>,
+    _bytes: (Permit<Account>, Permit<String>),
+    secrets: Permit<Account>,
+    secret_count: usize,
+}
+
+/// The bytes of one watch's marks.
+pub(super) type MarkBytes = Permit<Account>;
+
+impl Default for Capacity {
+    fn default() -> Self {
+        let shared = |capacity, share_percent| PoolLimits { capacity, share_percent, waiters: 0 };
+        Self {
+            slots: FairPool::new(shared(limits::WATCHES, ACCOUNT_SHARE_PERCENT)),
+            bytes: FairPool::new(shared(WATCH_BYTES, ACCOUNT_SHARE_PERCENT)),
+            bytes_by_principal: FairPool::new(shared(WATCH_BYTES, PRINCIPAL_SHARE_PERCENT)),
+            secrets: FairPool::new(shared(limits::WATCHED_SECRETS, ACCOUNT_SHARE_PERCENT)),
+        }
+    }
+}
+
+impl Capacity {
+    /// Reserves a slot and `bytes` for a new watch.
+    ///
+    /// # Errors
+    /// ServiceUnavailable if there is no slot, Throttling if there is no memory.
+    pub(super) fn reserve(&self, principal: &Principal, bytes: usize) -> Result<(Reservation, MarkBytes), ApiError> {
+        let account = principal.account();
+        let no_slot = |_| ApiError::new(ErrorCode::ServiceUnavailable, NO_SLOT);
+        let no_memory = |_| ApiError::new(ErrorCode::Throttling, NO_MEMORY);
+        let reservation = Reservation {
+            _slot: self.slots.try_acquire(account, 1).map_err(no_slot)?,
+            _bytes: (
+                self.bytes.try_acquire(account, bytes).map_err(no_memory)?,
+                self.bytes_by_principal.try_acquire(super::registry::share(principal), bytes).map_err(no_memory)?,
+            ),
+            secrets: self.secrets.try_acquire(account, 0).map_err(no_slot)?,
+            secret_count: 0,
+        };
+        Ok((reservation, self.bytes.try_acquire(account, 0).map_err(no_memory)?))
+    }
+
+    #[cfg(test)]
+    pub(super) fn is_unused(&self) -> bool {
+        self.slots.in_use() + self.bytes.in_use() + self.bytes_by_principal.in_use() + self.secrets.in_use() == 0
+    }
+}
+
+impl Reservation {
+    /// Sets the number of secrets that the watch tracks.
+    ///
+    /// # Errors
+    /// ServiceUnavailable if the account's share cannot cover them.
+    pub(super) fn track(&mut self, secrets: usize) -> Result<(), ApiError> {
+        self.track_at_least(secrets)?;
+        self.secrets.shrink(self.secret_count - secrets);
+        self.secret_count = secrets;
+        Ok(())
+    }
+
+    /// Like [`Self::track`], but never lowers the number.
+    pub(super) fn track_at_least(&mut self, secrets: usize) -> Result<(), ApiError> {
+        let more = secrets.saturating_sub(self.secret_count);
+        self.secrets.grow(more).map_err(|_| ApiError::new(ErrorCode::ServiceUnavailable, TOO_MANY_SECRETS))?;
+        self.secret_count += more;
+        Ok(())
+    }
+}

@@ -1,0 +1,69 @@
+//! The task that follows the state of a node while anybody watches.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use consensus::Published;
+use state::Secret;
+use tokio::time::{Instant, sleep};
+use types::limits;
+
+use super::Watchers;
+use crate::pipeline::Door;
+use crate::pipeline::replicated::Replicated;
+
+/// Pause between two looks at the state. Changes in between are marked together.
+const FOLLOW_PAUSE: Duration = Duration::from_millis(10);
+/// Shortest time between two decisions on everything that is watched, after changes of access.
+const DECISION_PAUSE: Duration = Duration::from_secs(2);
+/// Log entries between two looks above which everything is marked without a comparison. The state has come from another
+/// node then, and shares nothing with the one before.
+const FAR_APART: u64 = 1_000;
+
+/// Marks changes and passes read barriers until nobody watches.
+pub(super) async fn follow<R: Replicated>(door: Arc<Door<R>>) {
+    tokio::select! {
+        () = mark_changes(&door) => {}
+        () = confirm(&door) => {}
+    }
+}
+
+async fn mark_changes<R: Replicated>(door: &Door<R>) {
+    let watchers = door.extension::<Arc<Watchers>>();
+    let mut seen = watchers.followed();
+    let mut has_other_access = false;
+    let mut decided = None::<Instant>;
+    while watchers.are_there() {
+        let state = door.replicated.local_state();
+        if state.applied_index > seen.applied_index {
+            has_other_access |= state.access_index > seen.applied_index;
+            watchers.mark(state.clone(), changed(&state, &seen).as_deref());
+            seen = state;
+        }
+        if has_other_access && decided.is_none_or(|decided| decided.elapsed() >= DECISION_PAUSE) {
+            watchers.mark_all();
+            (has_other_access, decided) = (false, Some(Instant::now()));
+        }
+        sleep(FOLLOW_PAUSE).await;
+    }
+}
+
+/// Secrets that have changed between two states; `None` for too many.
+fn changed(state: &Published, seen: &Published) -> Option<Vec<Arc<Secret>>> {
+    if state.applied_index - seen.applied_index > FAR_APART {
+        return None;
+    }
+    let changed = state.state.secrets_changed_since(&seen.state).take(limits::MARKED_SECRETS + 1);
+    Some(changed.cloned().collect::<Vec<_>>()).filter(|changed| changed.len() <= limits::MARKED_SECRETS)
+}
+
+/// Passes a read barrier for all watchers together. One that hears nothing for a while knows that it may miss changes.
+async fn confirm<R: Replicated>(door: &Door<R>) {
+    loop {
+        sleep(limits::WATCH_PROGRESS).await;
+        let deadline = std::time::Instant::now() + limits::REQUEST_DEADLINE;
+        if let Ok(state) = door.replicated.read_barrier(deadline).await {
+            door.extension::<Arc<Watchers>>().confirm(state.applied_index);
+        }
+    }
+}

@@ -1,0 +1,195 @@
+use consensus::Published;
+use state::Versions;
+use types::{Region, SecretArn, Timestamp, VersionId};
+
+use super::*;
+use crate::secrets::watch::capacity::WATCH_BYTES;
+
+fn home() -> Namespace {
+    Namespace { account: "123456789012".parse().unwrap(), region: Region::parse("us-east-1").unwrap() }
+}
+
+fn name(text: &str) -> SecretName {
+    SecretName::parse(text).unwrap()
+}
+
+fn secret(uid: u64, text: &str) -> Arc<Secret> {
+    Arc::new(Secret {
+        uid: SecretUid(uid),
+        namespace: home(),
+        name: name(text),
+        arn: SecretArn::new(&home(), &name(text), "a1B2c3"),
+        create_token: VersionId::parse(&"1".repeat(32)).unwrap(),
+        description: None,
+        kms_key_id: None,
+        tags: None,
+        created: Timestamp::ZERO,
+        last_changed: Timestamp::ZERO,
+        last_accessed: None,
+        deletion: None,
+        rotation: None,
+        versions: Versions::default(),
+        labels: Vec::new(),
+        next_part: 0,
+        key_changed_at: 0,
+        facts_changed_at: 0,
+        changed_at: 0,
+        value_changed_at: 0,
+    })
+}
+
+fn at(index: u64) -> Arc<Published> {
+    Arc::new(Published::new(State::default(), index))
+}
+
+fn principal(number: u64) -> Principal {
+    Principal::Root(types::AccountId::from_number(number).unwrap())
+}
+
+fn join(watchers: &Arc<Watchers>, topics: Vec<Topic>) -> Place {
+    let topics = topics.into_iter().map(|topic| (home(), topic)).collect();
+    watchers.join(at(1), &principal(1), topics, 0).unwrap().0
+}
+
+/// The numbers of the marked secrets, and whether everything is marked.
+fn marked(place: &Place) -> (Vec<u64>, bool) {
+    let marks = place.take().marks;
+    (marks.secrets.iter().map(|uid| uid.0).collect(), marks.all)
+}
+
+#[test]
+fn a_watcher_is_marked_for_its_names_and_prefixes_alone() {
+    let watchers = Arc::<Watchers>::default();
+    let by_name = join(&watchers, vec![Topic::Name(name("prod/db")), Topic::Name(name("new"))]);
+    let by_prefix = join(&watchers, vec![Topic::Prefix("prod/".to_owned()), Topic::Prefix("prod/d".to_owned())]);
+    let by_all = join(&watchers, vec![Topic::Prefix(String::new())]);
+    for place in [&by_name, &by_prefix, &by_all] {
+        assert_eq!(marked(place), (vec![], true), "a new watcher has everything to look at");
+    }
+    let changed = [secret(1, "prod/db"), secret(2, "prod/web"), secret(3, "prod"), secret(4, "new")];
+    watchers.mark(at(2), Some(&changed));
+    watchers.mark(at(3), Some(&changed[..1]));
+    assert_eq!(by_name.followed().applied_index, 3);
+    assert_eq!(marked(&by_name), (vec![1, 4], false));
+    assert_eq!(marked(&by_prefix), (vec![1, 2], false));
+    assert_eq!(marked(&by_all), (vec![1, 2, 3, 4], false));
+    assert_eq!(marked(&by_all), (vec![], false), "marks are taken once");
+    watchers.mark_all();
+    assert_eq!(marked(&by_prefix), (vec![], true));
+}
+
+#[test]
+fn more_marks_than_a_watcher_remembers_mean_everything() {
+    let watchers = Arc::<Watchers>::default();
+    let place = join(&watchers, vec![Topic::Prefix(String::new())]);
+    place.take();
+    let changed: Vec<_> = (0..=limits::MARKED_SECRETS as u64).map(|uid| secret(uid, "a")).collect();
+    watchers.mark(at(2), Some(&changed[1..]));
+    assert_eq!(marked(&place).0.len(), limits::MARKED_SECRETS);
+    watchers.mark(at(3), Some(&changed));
+    assert_eq!(marked(&place), (vec![], true));
+    watchers.mark(at(4), None);
+    assert_eq!(marked(&place), (vec![], true));
+}
+
+#[test]
+fn a_slow_watcher_has_one_mark_for_all_writes_to_its_secret() {
+    const WRITES: u64 = 2_000;
+    const WRITES_A_LOOK: u64 = 200;
+    let watchers = Arc::<Watchers>::default();
+    let place = join(&watchers, vec![Topic::Name(name("prod/db")), Topic::Prefix("prod/".to_owned())]);
+    place.take();
+    let changed = [secret(1, "prod/db")];
+    let mut earlier = Vec::new();
+    for write in 1..=WRITES {
+        let state = at(1 + write);
+        earlier.push(Arc::downgrade(&state));
+        watchers.mark(state, Some(&changed));
+        if write % WRITES_A_LOOK == 0 {
+            assert_eq!(marked(&place), (vec![1], false));
+            assert_eq!(place.followed().applied_index, 1 + write);
+        }
+    }
+    assert_eq!(marked(&place), (vec![], false));
+    let kept = earlier.iter().filter(|state| state.strong_count() > 0).count();
+    assert_eq!(kept, 1, "only the newest state is kept");
+}
+
+#[test]
+fn a_barrier_confirms_only_what_is_followed() {
+    let watchers = Arc::<Watchers>::default();
+    let place = join(&watchers, vec![Topic::Prefix(String::new())]);
+    watchers.confirm(5);
+    assert!(!place.take().is_confirmed);
+    watchers.mark(at(4), Some(&[]));
+    assert!(!place.take().is_confirmed);
+    watchers.mark(at(5), Some(&[]));
+    assert!(place.take().is_confirmed);
+    assert!(!place.take().is_confirmed);
+}
+
+fn user(account: u64, letter: u8) -> Principal {
+    Principal::User(Arc::new(types::UserPrincipal {
+        account: types::AccountId::from_number(account).unwrap(),
+        id: types::UniqueId::new(types::IdentityKind::User, [letter; 17]),
+        name: types::UserName::parse(&char::from(letter).to_string()).unwrap(),
+        path: types::IamPath::root(),
+    }))
+}
+
+fn open(watchers: &Arc<Watchers>, principal: &Principal, bytes: usize) -> Result<Place, ErrorCode> {
+    let joined = watchers.join(at(1), principal, vec![(home(), Topic::Name(name("a")))], bytes);
+    joined.map(|(place, _)| place).map_err(|error| error.code)
+}
+
+fn fill(watchers: &Arc<Watchers>, principal: &Principal, bytes: usize) -> Vec<Place> {
+    std::iter::from_fn(|| open(watchers, principal, bytes).ok()).collect()
+}
+
+#[test]
+fn one_account_cannot_take_all_slots() {
+    let watchers = Arc::<Watchers>::default();
+    let places = [b'A', b'B'].map(|letter| fill(&watchers, &user(1, letter), 0));
+    assert_eq!(places[0].len(), limits::WATCHES_PER_PRINCIPAL);
+    assert_eq!(open(&watchers, &user(1, b'A'), 0).err(), Some(ErrorCode::Throttling));
+    assert_eq!(open(&watchers, &user(1, b'C'), 0).err(), Some(ErrorCode::ServiceUnavailable));
+    assert!(open(&watchers, &principal(2), 0).is_ok());
+    assert!(watchers.are_there());
+    drop(places);
+    assert!(!watchers.are_there());
+    let inner = watchers.lock();
+    assert!(inner.capacity.is_unused() && inner.topics.is_empty() && inner.shares.is_empty());
+}
+
+#[test]
+fn one_principal_or_account_cannot_take_all_memory() {
+    const BYTES: usize = 1 << 20;
+    let watchers = Arc::<Watchers>::default();
+    let places = [b'A', b'B', b'C'].map(|letter| fill(&watchers, &user(1, letter), BYTES));
+    assert!(!places[1].is_empty() && places.iter().flatten().count() * BYTES < WATCH_BYTES);
+    assert_eq!(open(&watchers, &user(1, b'D'), BYTES).err(), Some(ErrorCode::Throttling));
+    assert!(open(&watchers, &principal(2), BYTES).is_ok());
+}
+
+#[test]
+fn one_account_cannot_track_all_secrets() {
+    let watchers = Arc::<Watchers>::default();
+    let [mut greedy, mut other] = [1, 2].map(|account| open(&watchers, &principal(account), 0).unwrap());
+    assert_eq!(greedy.reservation.track(limits::WATCHED_SECRETS).unwrap_err().code, ErrorCode::ServiceUnavailable);
+    greedy.reservation.track(limits::WATCHED_SECRETS / 10 * 9).unwrap();
+    other.reservation.track(1_000).unwrap();
+    assert!(other.reservation.track(limits::WATCHED_SECRETS / 2).is_err());
+    greedy.reservation.track(1).unwrap();
+    other.reservation.track(limits::WATCHED_SECRETS / 2).unwrap();
+}
+
+#[test]
+fn marks_without_memory_mean_everything() {
+    let watchers = Arc::<Watchers>::default();
+    let place = join(&watchers, vec![Topic::Prefix(String::new())]);
+    place.take();
+    let _flood = [1 << 20, 1 << 10].map(|bytes| [b'A', b'B'].map(|letter| fill(&watchers, &user(1, letter), bytes)));
+    let changed: Vec<_> = (0..MARKS_PER_CHARGE as u64).map(|uid| secret(uid, "b")).collect();
+    watchers.mark(at(2), Some(&changed));
+    assert_eq!(marked(&place), (vec![], true));
+}

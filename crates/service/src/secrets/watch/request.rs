@@ -1,0 +1,161 @@
+//! The request of a watcher, parsed.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use state::{GoneSecret, Secret, SecretUid};
+use types::{ApiError, ErrorCode, NameError, Namespace, SecretArn, SecretId, SecretName, limits};
+
+use super::capacity::Reservation;
+use super::registry::Topic;
+use crate::pipeline::View;
+use crate::pipeline::validate::Constraints;
+use crate::secrets::messages::WatchSecretsInput;
+use crate::secrets::name_bounds;
+use crate::secrets::validate::DescribeSecretRequest;
+
+const NOTHING: &str = "A watch needs a secret ID or a name prefix. An empty prefix stands for all secrets.";
+/// Secrets that are looked up before others on the runtime have their turn.
+pub(super) const SECRETS_A_TURN: usize = 1_000;
+/// Bytes that every watch holds, including its first marks.
+const WATCH_OVERHEAD_BYTES: usize = 2 << 10;
+/// Bytes of the sets and indexes for one name, ARN or prefix.
+const ENTRY_OVERHEAD_BYTES: usize = 512;
+/// Copies that a watch can hold of a name, ARN or prefix.
+const ENTRY_COPIES: usize = 3;
+
+/// The secrets that a watcher wants to be told of, and how.
+#[derive(Debug)]
+pub(super) struct WatchRequest {
+    /// Secrets that were named, each as a request of its own.
+    pub(super) targets: Vec<DescribeSecretRequest>,
+    names: BTreeSet<SecretName>,
+    arns: BTreeSet<SecretArn>,
+    pub(super) prefixes: Vec<String>,
+    /// Place where an earlier watch has ended: its index and its history.
+    pub(super) after: Option<(u64, Vec<u8>)>,
+    pub(super) with_values: bool,
+    pub(super) with_metadata: bool,
+}
+
+impl WatchRequest {
+    /// # Errors
+    /// Validation.
+    pub(super) fn parse(input: WatchSecretsInput, namespace: &Namespace) -> Result<Self, ApiError> {
+        let mut constraints = Constraints::default();
+        constraints.members("secretIds", Some(input.secret_ids.len()), 0..=limits::WATCHED_IDS);
+        constraints.members("namePrefixes", Some(input.name_prefixes.len()), 0..=limits::WATCHED_PREFIXES);
+        let mut member = |path, text, least, most| constraints.text(path, Some(text), least..=most);
+        let ids = input.secret_ids.into_iter();
+        let ids: Vec<_> = ids.filter_map(|id| member("secretIds.member", id, 1, limits::SECRET_ID_CHARS)).collect();
+        let prefixes = input.name_prefixes.into_iter();
+        let prefixes = prefixes.filter_map(|text| member("namePrefixes.member", text, 0, limits::SECRET_NAME_CHARS));
+        let prefixes: Vec<_> = prefixes.collect();
+        constraints.finish()?;
+        if ids.is_empty() && prefixes.is_empty() {
+            return Err(ApiError::new(ErrorCode::Validation, NOTHING));
+        }
+        if prefixes.iter().any(|prefix| name_bounds(Some(prefix)).is_none()) {
+            return Err(ApiError::new(ErrorCode::Validation, NameError::SecretName.to_string()));
+        }
+        let targets = ids.into_iter().map(|given| crate::pipeline::resource_id::target(given, namespace));
+        let targets: Vec<_> =
+            targets.map(|target| Ok(DescribeSecretRequest { secret: target? })).collect::<Result<_, ApiError>>()?;
+        let (mut names, mut arns) = (BTreeSet::new(), BTreeSet::new());
+        for target in &targets {
+            match &target.secret.id {
+                SecretId::Name(name) => {
+                    names.insert(name.clone());
+                }
+                SecretId::Arn(arn) => {
+                    arns.insert(arn.clone());
+                }
+                SecretId::Nowhere => {}
+            }
+        }
+        Ok(Self {
+            targets,
+            names,
+            arns,
+            prefixes,
+            after: input.after_index.map(|index| (index, input.history)),
+            with_values: input.include_values,
+            with_metadata: input.include_metadata_changes,
+        })
+    }
+
+    /// Returns an upper estimate of the memory that a watch holds for this request.
+    pub(super) fn bytes(&self) -> usize {
+        let entries = self.targets.iter().map(|target| &target.secret.given).chain(&self.prefixes);
+        WATCH_OVERHEAD_BYTES + entries.map(|text| ENTRY_OVERHEAD_BYTES + ENTRY_COPIES * text.len()).sum::<usize>()
+    }
+
+    /// Returns whether a secret is watched by its name or ARN, and not only by a prefix.
+    pub(super) fn names(&self, secret: &Secret) -> bool {
+        self.names.contains(&secret.name) || self.arns.contains(&secret.arn)
+    }
+
+    /// The topics that lead to the secrets, and may lead to others too.
+    pub(super) fn topics(&self, namespace: &Namespace) -> Vec<(Namespace, Topic)> {
+        let names = self.names.iter().map(|name| (namespace.clone(), Topic::Name(name.clone())));
+        let arns = self.arns.iter().filter_map(|arn| Some((arn.namespace()?, Topic::Name(name_of(arn)?))));
+        let prefixes = self.prefixes.iter().map(|prefix| (namespace.clone(), Topic::Prefix(prefix.clone())));
+        names.chain(arns).chain(prefixes).collect()
+    }
+
+    /// Returns whether a secret is watched.
+    pub(super) fn is_for(&self, secret: &Secret, home: &Namespace) -> bool {
+        self.is_for_parts(&secret.namespace, &secret.name, &secret.arn, home)
+    }
+
+    /// Returns whether a secret was watched that is gone.
+    pub(super) fn was_for(&self, gone: &GoneSecret, home: &Namespace) -> bool {
+        self.is_for_parts(&gone.namespace, &gone.name, &gone.arn, home)
+    }
+
+    /// Returns whether a name at home has one of the prefixes.
+    pub(super) fn has_prefix_of(&self, name: &SecretName) -> bool {
+        self.prefixes.iter().any(|prefix| name.as_str().starts_with(prefix))
+    }
+
+    fn is_for_parts(&self, namespace: &Namespace, name: &SecretName, arn: &SecretArn, home: &Namespace) -> bool {
+        self.arns.contains(arn) || namespace == home && (self.names.contains(name) || self.has_prefix_of(name))
+    }
+
+    /// All watched secrets that are there on one state. They are charged to `reservation` as they are found.
+    ///
+    /// # Errors
+    /// Those of [`Reservation::track`].
+    pub(super) async fn find(
+        &self,
+        view: &View<'_>,
+        reservation: &mut Reservation,
+    ) -> Result<BTreeSet<SecretUid>, ApiError> {
+        let (state, home) = (view.state(), &view.namespace);
+        let named = self.names.iter().filter_map(|name| state.secret_named(home, name));
+        let by_arn = self.arns.iter().filter_map(|arn| state.secret_by_arn(arn));
+        let mut found: BTreeSet<SecretUid> = named.chain(by_arn).map(uid_of).collect();
+        let Some(index) = state.namespace(home) else { return Ok(found) };
+        for bounds in self.prefixes.iter().filter_map(|prefix| name_bounds(Some(prefix))) {
+            for (count, (_, uid)) in index.by_name.range(bounds).enumerate() {
+                if count % SECRETS_A_TURN == SECRETS_A_TURN - 1 {
+                    reservation.track_at_least(found.len())?;
+                    tokio::task::yield_now().await;
+                }
+                found.insert(*uid);
+            }
+        }
+        Ok(found)
+    }
+}
+
+fn uid_of(secret: &Arc<Secret>) -> SecretUid {
+    secret.uid
+}
+
+/// The name of the secret with that ARN.
+fn name_of(arn: &SecretArn) -> Option<SecretName> {
+    let (_, tail) = arn.as_str().split_once(":secret:")?;
+    let (name, _) = tail.rsplit_once('-')?;
+    SecretName::parse(name).ok()
+}

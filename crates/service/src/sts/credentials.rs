@@ -1,0 +1,89 @@
+//! New credentials.
+
+use std::sync::Arc;
+
+use key_service::Barrier;
+use state::{Lineage, PolicyRef};
+use types::{AccountId, ApiError, ErrorCode, Plaintext, Tag, Timestamp, limits};
+
+use super::messages::Credentials;
+use crate::iam::validate::draw_secret;
+use crate::pipeline::authenticate::session::access_key_id::draw_id;
+use crate::pipeline::authenticate::session::{Claims, Federation, Holder, certificate_of, seal};
+use crate::pipeline::caller::Credential;
+
+/// A session that is to begin.
+pub(crate) struct SessionAsked {
+    pub(crate) account: AccountId,
+    pub(crate) holder: Holder,
+    pub(crate) seconds: u32,
+    /// Time of the last code of an MFA device.
+    pub(crate) mfa: Option<Timestamp>,
+    pub(crate) source_identity: Option<Arc<str>>,
+    pub(crate) tags: Vec<Tag>,
+    pub(crate) transitive: Vec<Arc<str>>,
+    pub(crate) policy: Option<Arc<str>>,
+    pub(crate) policies: Vec<PolicyRef>,
+    pub(crate) federation: Option<Federation>,
+}
+
+/// The circumstances in which a session begins.
+pub(crate) struct Beginning<'a> {
+    pub(crate) barrier: &'a Barrier,
+    /// The credential of the caller.
+    pub(crate) credential: &'a Credential,
+    /// The log index of the state that this was decided on.
+    pub(crate) index: u64,
+    /// The life of the cluster that the state is of.
+    pub(crate) lineage: Option<Lineage>,
+    pub(crate) now: Timestamp,
+}
+
+/// A session that has begun.
+pub(crate) struct Begun {
+    pub(crate) credentials: Credentials,
+    /// The part of the room for policies and tags that is taken, in percent; absent if there are none.
+    pub(crate) packed_percent: Option<u32>,
+}
+
+/// Begins a session.
+///
+/// # Errors
+/// PackedPolicyTooLarge.
+pub(crate) fn begin(beginning: &Beginning<'_>, asked: SessionAsked) -> Result<Begun, ApiError> {
+    let SessionAsked { account, holder, seconds, mfa, source_identity, tags, transitive, policy, policies, federation } =
+        asked;
+    let is_packed = !tags.is_empty() || policy.is_some() || !policies.is_empty();
+    let ends = Timestamp::from_millis(beginning.now.as_millis().saturating_add(u64::from(seconds) * 1_000));
+    let claims = Claims {
+        access_key: draw_id(account)?,
+        secret: draw_secret(),
+        account,
+        holder,
+        begun_on: beginning.index,
+        begun: beginning.now,
+        ends,
+        mfa,
+        certificate: certificate_of(beginning.barrier, beginning.lineage, beginning.credential),
+        source_identity,
+        tags,
+        transitive,
+        policy,
+        policies,
+        federation,
+    };
+    let (token, bytes) = seal(beginning.barrier, beginning.lineage, &claims);
+    let percent = (bytes * 100).div_ceil(limits::SESSION_CLAIM_BYTES);
+    if bytes > limits::SESSION_CLAIM_BYTES {
+        let text = format!("Packed policy consumes {percent}% of allotted space, please use smaller policy.");
+        return Err(ApiError::new(ErrorCode::PackedPolicyTooLarge, text));
+    }
+    let credentials = Credentials {
+        access_key_id: claims.access_key,
+        secret_access_key: claims.secret,
+        session_token: Plaintext::new(token.into_bytes()),
+        // AWS tells whole seconds, and some clients read nothing else.
+        expiration: Timestamp::from_millis(ends.as_millis() / 1_000 * 1_000),
+    };
+    Ok(Begun { credentials, packed_percent: is_packed.then(|| u32::try_from(percent).unwrap_or(u32::MAX)) })
+}

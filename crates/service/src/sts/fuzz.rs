@@ -1,0 +1,73 @@
+//! Properties that hold for every input: targets of `tests/fuzz`, whose corpora are tested in every run of the tests.
+
+use std::sync::LazyLock;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use key_service::{Barrier, SealedKind};
+use types::{ClusterId, Timestamp};
+
+use super::web_identity::Keys;
+use super::web_identity::jwt::Token;
+use crate::pipeline::authenticate::session::{PREFIX, Session};
+
+/// The keys of the provider that has signed the tokens of the corpus. Their secret halves are gone.
+const KEYS: &[u8] = include_bytes!("../../../../tests/fuzz/corpus/web_identity/keys.json");
+/// The moment that those tokens are made for.
+const NOW: Timestamp = Timestamp::from_millis(1_700_000_000_000);
+
+/// Reads and verifies a token of an identity provider, and reads it as a provider's keys.
+///
+/// # Panics
+/// When something does not hold that must.
+pub fn web_identity(text: &[u8]) {
+    static SIGNERS: LazyLock<Keys> = LazyLock::new(|| Keys::parse(KEYS).expect("the keys of the corpus"));
+    let keys = Keys::parse(text);
+    for keys in [Some(&*SIGNERS), keys.as_ref().ok()].into_iter().flatten() {
+        let verified = Token::parse(text).and_then(|token| token.verify(keys, &["sts.amazonaws.com".into()], NOW));
+        match verified {
+            // Without the secret key, only a token of the provider itself can pass.
+            Ok(vouched) => {
+                assert_eq!(vouched.subject, "system:serviceaccount:app:web");
+                assert_eq!(vouched.audience, "sts.amazonaws.com");
+            }
+            Err(error) => assert!(!error.message.is_empty() && error.message.len() < 400),
+        }
+    }
+}
+
+/// Opens the token of a session: as it would come from outside, and as the barrier would vouch for it.
+///
+/// # Panics
+/// When something does not hold that must.
+pub fn session(bytes: &[u8]) {
+    static BARRIER: LazyLock<Barrier> = LazyLock::new(|| Barrier::ephemeral(ClusterId([1; 16])));
+    if let Ok(token) = str::from_utf8(bytes) {
+        assert!(Session::open(&BARRIER, None, token).is_none(), "nobody else can seal one");
+    }
+    let sealed = BARRIER.seal(SealedKind::SessionToken, b"", bytes);
+    if let Some(session) = Session::open(&BARRIER, None, &format!("{PREFIX}{}", URL_SAFE_NO_PAD.encode(sealed))) {
+        assert_eq!(*session.encode(), bytes, "one session has one token");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    /// Checks each file, and answers how many there are.
+    fn for_each_of(corpus: &str, check: impl Fn(&[u8])) -> usize {
+        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fuzz/corpus").join(corpus);
+        std::fs::read_dir(folder).unwrap().map(|file| check(&std::fs::read(file.unwrap().path()).unwrap())).count()
+    }
+
+    #[test]
+    fn every_web_identity_of_the_corpus_is_taken_or_refused() {
+        assert!(for_each_of("web_identity", super::web_identity) >= 5);
+    }
+
+    #[test]
+    fn every_session_of_the_corpus_is_opened_or_refused() {
+        assert!(for_each_of("session", super::session) >= 5);
+    }
+}

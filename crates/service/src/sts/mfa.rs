@@ -1,0 +1,210 @@
+//! Codes of MFA devices: RFC 6238 with SHA-1, six digits and steps of half a minute, as all apps have it.
+
+use key_service::{Barrier, SealedKind};
+use state::{ChangeIdentity, Command, IdentityChange, IdentityRefusal, MfaChange, MfaDevice};
+use totp_rs::{Algorithm, TOTP};
+use types::{ApiError, ErrorCode, Plaintext, Principal, Timestamp, UniqueId};
+use zeroize::Zeroizing;
+
+use super::validate::MfaCode;
+use crate::pipeline::{Plan, View};
+
+/// Bytes of a new seed, which are 64 characters in base 32.
+const SEED_BYTES: usize = 40;
+const DIGITS: usize = 6;
+const STEP_SECS: u64 = 30;
+/// Steps that a code may be away from the last known time of its device.
+const SKEW: i64 = 1;
+/// Greatest error of a clock, in steps, that two codes can reveal.
+const SOUGHT: i64 = 20;
+
+const WRONG_CODE: &str = "MultiFactorAuthentication failed with invalid MFA one time pass code. ";
+const WRONG_DEVICE: &str = "MultiFactorAuthentication failed, unable to validate MFA code.  Please verify your MFA \
+                            serial number is valid and associated with this user.";
+const RESTS: &str = "MultiFactorAuthentication failed: the device has shown too many wrong codes and takes none for a \
+                     while.";
+
+/// Draws a seed.
+pub(crate) fn draw_seed() -> Plaintext {
+    Plaintext::copy_from(&*Zeroizing::new(key_service::random::<SEED_BYTES>()))
+}
+
+/// The seed as people type it: RFC 4648, base 32 without padding.
+pub(crate) fn base32(seed: &Plaintext) -> Plaintext {
+    const ALPHABET: &[u8; 32] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
+    // Exactly as long as the text, so that nothing is copied on the way.
+    let mut text = Vec::with_capacity((seed.len() * 8).div_ceil(5));
+    let (mut bits, mut held) = (0_u32, 0_u32);
+    for byte in seed.expose_secret() {
+        bits = bits << 8 | u32::from(*byte);
+        held += 8;
+        while held >= 5 {
+            held -= 5;
+            text.push(ALPHABET[(bits >> held & 31) as usize]);
+        }
+    }
+    if held > 0 {
+        text.push(ALPHABET[(bits << (5 - held) & 31) as usize]);
+    }
+    Plaintext::new(text)
+}
+
+/// Seals a seed for the state.
+pub(crate) fn seal_seed(barrier: &Barrier, serial: &str, seed: &Plaintext) -> std::sync::Arc<[u8]> {
+    barrier.seal(SealedKind::MfaSeed, serial.as_bytes(), seed.expose_secret()).into()
+}
+
+/// The codes of a device.
+pub(crate) struct Codes(TOTP);
+
+impl Codes {
+    /// Opens the seed of a device.
+    ///
+    /// # Errors
+    /// InternalService.
+    pub(crate) fn of(device: &MfaDevice, barrier: &Barrier) -> Result<Self, ApiError> {
+        let seed = barrier.open(SealedKind::MfaSeed, device.serial.as_bytes(), &device.seed).map_err(|error| {
+            tracing::error!(%error, device = device.uid, "the seed of an MFA device cannot be opened");
+            ErrorCode::InternalService
+        })?;
+        Self::new(&seed)
+    }
+
+    fn new(seed: &[u8]) -> Result<Self, ApiError> {
+        let totp = TOTP::new(Algorithm::SHA1, DIGITS, 0, STEP_SECS, seed.to_vec());
+        totp.map(Self).map_err(|_| ErrorCode::InternalService.into())
+    }
+
+    fn at(&self, step: u64) -> Option<u32> {
+        self.0.generate(step.saturating_mul(STEP_SECS)).parse().ok()
+    }
+
+    /// The step of a code that a device may show now.
+    fn step_of(&self, code: u32, drift: i64, now: Timestamp) -> Option<u64> {
+        let present = step_at(now).saturating_add_signed(drift);
+        // Every step is compared, so that the time of the answer does not tell which one was right.
+        let steps = (-SKEW..=SKEW).map(|away| present.saturating_add_signed(away));
+        steps.filter(|step| self.at(*step) == Some(code)).fold(None, |_, step| Some(step))
+    }
+
+    /// The lead of a device's clock, in steps, by two codes that it showed one after the other. The second number is
+    /// the step of the second code.
+    pub(crate) fn follow(&self, first: u32, second: u32, now: Timestamp) -> Option<(i64, u64)> {
+        let nearest_first = (0..=SOUGHT).flat_map(|away| [away, -away]);
+        let found = nearest_first.map(|away| (away, step_at(now).saturating_add_signed(away))).find(|(_, step)| {
+            let before = step.checked_sub(1);
+            before.and_then(|before| self.at(before)) == Some(first) && self.at(*step) == Some(second)
+        });
+        // A code that was typed a little late says nothing about the clock.
+        found.map(|(away, step)| (if away.abs() <= SKEW { 0 } else { away }, step))
+    }
+}
+
+fn step_at(now: Timestamp) -> u64 {
+    now.as_millis() / 1_000 / STEP_SECS
+}
+
+/// Uses a code of the caller's up, for a session with a role or for one of its own.
+///
+/// # Errors
+/// AccessDenied for a device that is not the caller's.
+pub(crate) fn use_up<T>(view: &View<'_>, given: &MfaCode, role: Option<UniqueId>) -> Result<Plan<T>, ApiError> {
+    let Principal::User(user) = &view.principal else { return Err(denied(WRONG_DEVICE)) };
+    let device = view.state().mfa_device(&given.serial);
+    let device = device.filter(|device| device.enabled.is_some_and(|enabled| enabled.user == user.id));
+    let device = device.ok_or_else(|| denied(WRONG_DEVICE))?;
+    let codes = Codes::of(device, view.barrier)?;
+    let command = |change| {
+        let change = IdentityChange::ChangeMfaDevice { serial: device.serial.clone(), change };
+        Command::ChangeIdentity(ChangeIdentity { account: user.account, change })
+    };
+    Ok(match codes.step_of(given.code, device.drift, view.now) {
+        Some(step) => Plan::Propose(command(MfaChange::Use { step, role })),
+        None => Plan::Refuse(command(MfaChange::Fail), denied(WRONG_CODE)),
+    })
+}
+
+/// The refusal of a code.
+pub(crate) fn refused(refusal: IdentityRefusal) -> ApiError {
+    match refusal {
+        IdentityRefusal::MfaCodeUsed => denied(WRONG_CODE),
+        IdentityRefusal::MfaDeviceRests => denied(RESTS),
+        _ => ErrorCode::InternalService.into(),
+    }
+}
+
+fn denied(text: &'static str) -> ApiError {
+    ApiError::new(ErrorCode::AccessDenied, text)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SEED: &[u8] = b"12345678901234567890";
+
+    fn at(seconds: u64) -> Timestamp {
+        Timestamp::from_millis(seconds * 1_000)
+    }
+
+    /// RFC 6238, appendix B, the last six digits.
+    #[test]
+    fn codes_are_those_of_the_rfc() {
+        let codes = Codes::new(SEED).unwrap();
+        for (seconds, code) in [
+            (59, 287_082),
+            (1_111_111_109, 81_804),
+            (1_111_111_111, 50_471),
+            (1_234_567_890, 5_924),
+            (2_000_000_000, 279_037),
+            (20_000_000_000, 353_130),
+        ] {
+            assert_eq!(codes.at(seconds / 30), Some(code), "{seconds}");
+            for late in [0, 30] {
+                assert_eq!(codes.step_of(code, 0, at(seconds + late)), Some(seconds / 30));
+            }
+            assert_eq!(codes.step_of(code, 0, at(seconds + 60)), None);
+            assert_eq!(codes.step_of(code, -5, at(seconds + 150)), Some(seconds / 30));
+        }
+    }
+
+    #[test]
+    fn two_codes_in_a_row_tell_how_far_a_clock_is_off() {
+        let codes = Codes::new(SEED).unwrap();
+        let shown = |step: u64| codes.at(step).unwrap();
+        let now = 1_700_000_010_u64;
+        let present = now / 30;
+        for (away, drift) in [(0, 0), (1, 0), (-1, 0), (5, 5), (-20, -20)] {
+            let step = present.checked_add_signed(away).unwrap();
+            assert_eq!(codes.follow(shown(step - 1), shown(step), at(now)), Some((drift, step)), "{away}");
+        }
+        assert_eq!(codes.follow(shown(present), shown(present), at(now)), None);
+        assert_eq!(codes.follow(shown(present), shown(present - 1), at(now)), None);
+        assert_eq!(codes.follow(shown(present + 40), shown(present + 41), at(now)), None);
+    }
+
+    /// RFC 4648, section 10, without the padding.
+    #[test]
+    fn seeds_are_written_in_base_32() {
+        for (bytes, text) in [
+            ("", ""),
+            ("f", "MY"),
+            ("fo", "MZXQ"),
+            ("foo", "MZXW6"),
+            ("foob", "MZXW6YQ"),
+            ("fooba", "MZXW6YTB"),
+            ("foobar", "MZXW6YTBOI"),
+        ] {
+            assert_eq!(base32(&Plaintext::copy_from(bytes.as_bytes())).expose_secret(), text.as_bytes());
+        }
+    }
+
+    #[test]
+    fn seeds_are_as_long_as_awss() {
+        let (one, other) = (draw_seed(), draw_seed());
+        let text = base32(&one);
+        assert_eq!(text.len(), 64);
+        assert!(text.expose_secret().iter().all(|byte| matches!(byte, b'A'..=b'Z' | b'2'..=b'7')));
+        assert_ne!(one.expose_secret(), other.expose_secret());
+    }
+}

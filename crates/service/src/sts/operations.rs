@@ -1,0 +1,242 @@
+//! The operations of STS.
+
+use std::sync::Arc;
+
+use state::{Applied, IdentityRefusal, Owner, PolicyRef, Role};
+use types::{ApiError, ErrorCode, IdentityKind, Principal, SessionName, Tag, limits};
+
+use super::credentials::{Beginning, Begun, SessionAsked, begin};
+use super::messages::{
+    AssumeRoleInput, AssumeRoleOutput, AssumedRoleUser, GetAccessKeyInfoInput, GetAccessKeyInfoOutput,
+    GetCallerIdentityInput, GetCallerIdentityOutput, GetSessionTokenInput, GetSessionTokenOutput,
+};
+use super::mfa;
+use super::validate::{
+    AccessKeyInfoRequest, AssumeRoleRequest, CallerIdentityRequest, SessionLimits, SessionTokenRequest, assume_role,
+    get_access_key_info, get_caller_identity, get_session_token, no_such_access_key,
+};
+use crate::pipeline::authenticate::session::Holder;
+use crate::pipeline::authenticate::session::access_key_id::account_of;
+use crate::pipeline::authorize::{Action, Authorized, also_allowed, not_authorized};
+use crate::pipeline::macros::use_case;
+use crate::pipeline::{Plan, Read, View, Write};
+
+const WITH_SESSION: &str = "Cannot call GetSessionToken with session credentials";
+const BY_ROOT: &str = "Roles may not be assumed by root accounts.";
+const TOO_LONG: &str = "The requested DurationSeconds exceeds the MaxSessionDuration set for this role.";
+const TOO_LONG_IN_CHAIN: &str =
+    "The requested DurationSeconds exceeds the 1 hour session limit for roles assumed by role chaining";
+const TOO_LONG_FOR_ROOT: &str = "The requested DurationSeconds exceeds the 1 hour session limit for root accounts.";
+const OTHER_SOURCE: &str = "The source identity of a session cannot be changed by the sessions that it begins.";
+const TAG_IS_FIXED: &str = "One of the specified transitive tag keys can't be set because it conflicts with a transitive tag key from the calling session.";
+
+use_case! {
+    /// Names the caller, whatever policies say.
+    GetCallerIdentity(GetCallerIdentityInput => CallerIdentityRequest) -> GetCallerIdentityOutput = get_caller_identity;
+    /// Tells whose an access key is.
+    GetAccessKeyInfo(GetAccessKeyInfoInput => AccessKeyInfoRequest) -> GetAccessKeyInfoOutput = get_access_key_info;
+    /// Begins a session of the caller itself, mostly to show an MFA code once and not with each request.
+    GetSessionToken(GetSessionTokenInput => SessionTokenRequest) -> GetSessionTokenOutput = get_session_token;
+    /// Begins a session of a role.
+    AssumeRole(AssumeRoleInput => AssumeRoleRequest) -> AssumeRoleOutput = assume_role;
+}
+
+impl Read for GetCallerIdentity {
+    async fn act(_: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+        let account = view.namespace.account;
+        let user_id = match &view.principal {
+            Principal::User(user) => user.id.to_string(),
+            Principal::Session(session) => format!("{}:{}", session.role, session.session),
+            Principal::Root(_) | Principal::System => account.to_string(),
+        };
+        Ok(GetCallerIdentityOutput { user_id, account, arn: view.principal.arn() })
+    }
+}
+
+impl Read for GetAccessKeyInfo {
+    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+        let known = view.state().access_key(&request.id).and_then(|key| match key.owner {
+            Owner::Root(account) => Some(account),
+            Owner::User(id) => view.state().user(&id).map(|user| user.account),
+        });
+        let account = known.or_else(|| account_of(&request.id));
+        let account = account.filter(|account| *account == view.namespace.account).ok_or_else(no_such_access_key)?;
+        Ok(GetAccessKeyInfoOutput { account })
+    }
+}
+
+impl Write for GetSessionToken {
+    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        let begun = session_token(request, view)?;
+        match &request.code {
+            Some(code) => mfa::use_up(view, code, None),
+            None => Ok(Plan::Answer(GetSessionTokenOutput { credentials: begun.credentials })),
+        }
+    }
+
+    fn output(_: Applied, request: &Self::Request, view: &View<'_>) -> Option<Self::Output> {
+        session_token(request, view).ok().map(|begun| GetSessionTokenOutput { credentials: begun.credentials })
+    }
+
+    fn refused_by_identity(refusal: IdentityRefusal, _: &Self::Request, _: &View<'_>) -> ApiError {
+        mfa::refused(refusal)
+    }
+}
+
+fn session_token(request: &SessionTokenRequest, view: &View<'_>) -> Result<Begun, ApiError> {
+    let holder = match &view.principal {
+        Principal::User(user) if view.session.is_none() => Holder::User(user.id),
+        Principal::Root(_) if view.session.is_none() => Holder::Root,
+        _ => return Err(ApiError::new(ErrorCode::AccessDenied, WITH_SESSION)),
+    };
+    let default = match holder {
+        Holder::Root => limits::SHORT_SESSION_SECS,
+        _ => limits::DEFAULT_USER_SESSION_SECS,
+    };
+    let seconds = request.seconds.unwrap_or(default);
+    if holder == Holder::Root && seconds > limits::SHORT_SESSION_SECS {
+        return Err(ApiError::new(ErrorCode::Validation, TOO_LONG_FOR_ROOT));
+    }
+    let asked = SessionAsked {
+        account: view.namespace.account,
+        holder,
+        seconds,
+        mfa: request.code.as_ref().map(|_| view.now),
+        source_identity: None,
+        tags: Vec::new(),
+        transitive: Vec::new(),
+        policy: None,
+        policies: Vec::new(),
+        federation: None,
+    };
+    begin(&beginning(view), asked)
+}
+
+fn beginning<'a>(view: &'a View<'_>) -> Beginning<'a> {
+    let (index, lineage) = (view.index(), view.state().lineage());
+    Beginning { barrier: view.barrier, credential: &view.caller.credential, index, lineage, now: view.now }
+}
+
+impl Write for AssumeRole {
+    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        if matches!(view.principal, Principal::Root(_)) {
+            return Err(ApiError::new(ErrorCode::AccessDenied, BY_ROOT));
+        }
+        let hands_on = view.session.as_ref().is_some_and(|session| !session.transitive.is_empty());
+        if hands_on || !request.tags.is_empty() {
+            also_allowed(view, Action::TagSession, &**request)?;
+        }
+        if source_identity(request, view)?.is_some() {
+            also_allowed(view, Action::SetSourceIdentity, &**request)?;
+        }
+        let role = role(view, &request.role_arn)?;
+        // A caller that has used up a code gets no error afterwards.
+        let output = assumed(request, role, view)?;
+        match &request.code {
+            Some(code) => mfa::use_up(view, code, Some(role.id)),
+            None => Ok(Plan::Answer(output)),
+        }
+    }
+
+    fn output(_: Applied, request: &Self::Request, view: &View<'_>) -> Option<Self::Output> {
+        assumed(request, role(view, &request.role_arn).ok()?, view).ok()
+    }
+
+    fn refused_by_identity(refusal: IdentityRefusal, _: &Self::Request, _: &View<'_>) -> ApiError {
+        mfa::refused(refusal)
+    }
+}
+
+/// The role of that ARN. A missing role is answered like one without a trust policy, so no caller learns that it is
+/// missing.
+fn role<'v>(view: &'v View<'_>, arn: &str) -> Result<&'v Arc<Role>, ApiError> {
+    view.state().role_of_arn(arn).ok_or_else(|| not_authorized(view, Action::AssumeRole, arn))
+}
+
+/// The source identity of the session. Once it is set it cannot change.
+fn source_identity(request: &AssumeRoleRequest, view: &View<'_>) -> Result<Option<Arc<str>>, ApiError> {
+    let known = view.session.as_ref().and_then(|session| session.source_identity.as_ref());
+    match (&request.source_identity, known) {
+        (Some(given), Some(known)) if given != known => Err(ApiError::new(ErrorCode::AccessDenied, OTHER_SOURCE)),
+        (given, known) => Ok(given.as_ref().or(known).cloned()),
+    }
+}
+
+fn assumed(request: &AssumeRoleRequest, role: &Role, view: &View<'_>) -> Result<AssumeRoleOutput, ApiError> {
+    let seconds = seconds(&request.limits, role)?;
+    if matches!(view.principal, Principal::Session(_)) && seconds > limits::SHORT_SESSION_SECS {
+        return Err(ApiError::new(ErrorCode::Validation, TOO_LONG_IN_CHAIN));
+    }
+    let (tags, transitive) = tags(request, view)?;
+    let source_identity = source_identity(request, view)?;
+    let mfa = match request.code {
+        Some(_) => Some(view.now),
+        None => view.session.as_ref().and_then(|session| session.mfa),
+    };
+    let asked = SessionAsked {
+        account: role.account,
+        holder: Holder::Role { role: role.id, session: request.session.clone() },
+        seconds,
+        mfa,
+        source_identity: source_identity.clone(),
+        tags,
+        transitive,
+        policy: request.limits.policy.clone(),
+        policies: policies(&request.limits, role, view.state())?,
+        federation: None,
+    };
+    let Begun { credentials, packed_percent } = begin(&beginning(view), asked)?;
+    Ok(AssumeRoleOutput {
+        credentials,
+        assumed_role_user: assumed_role_user(role, &request.session),
+        packed_policy_size: packed_percent,
+        source_identity: source_identity.map(|identity| identity.as_ref().to_owned()),
+    })
+}
+
+/// Length of a session of the role.
+///
+/// # Errors
+/// Validation, when that is longer than the role allows.
+pub(super) fn seconds(limits: &SessionLimits, role: &Role) -> Result<u32, ApiError> {
+    let seconds = limits.seconds.unwrap_or(limits::DEFAULT_ROLE_SESSION_SECS);
+    if seconds > role.max_session_secs {
+        return Err(ApiError::new(ErrorCode::Validation, TOO_LONG));
+    }
+    Ok(seconds)
+}
+
+/// The managed policies that are to limit a session of the role, which are of its account.
+///
+/// # Errors
+/// MalformedPolicyDocument for one that is not there.
+pub(super) fn policies(limits: &SessionLimits, role: &Role, state: &state::State) -> Result<Vec<PolicyRef>, ApiError> {
+    let known = |arn: &String| {
+        let policy = state.policy_ref(arn).filter(|policy| match policy {
+            PolicyRef::BuiltIn(_) => true,
+            PolicyRef::Customer(id) => state.managed_policy(id).is_some_and(|policy| policy.account == role.account),
+        });
+        let text = || format!("Policy {arn} does not exist or is not attachable.");
+        policy.ok_or_else(|| ApiError::new(ErrorCode::MalformedPolicyDocument, text()))
+    };
+    limits.policy_arns.iter().map(known).collect()
+}
+
+pub(super) fn assumed_role_user(role: &Role, session: &SessionName) -> AssumedRoleUser {
+    debug_assert_eq!(role.id.kind(), IdentityKind::Role);
+    AssumedRoleUser { assumed_role_id: format!("{}:{session}", role.id), arn: role.session(session.clone()).arn() }
+}
+
+/// The tags of the session, with those that the caller's own one hands on.
+fn tags(request: &AssumeRoleRequest, view: &View<'_>) -> Result<(Vec<Tag>, Vec<Arc<str>>), ApiError> {
+    let (mut tags, mut transitive) = (request.tags.clone(), request.transitive.clone());
+    for key in view.session.iter().flat_map(|session| &session.transitive) {
+        if tags.iter().any(|tag| tag.key.eq_ignore_ascii_case(key)) {
+            return Err(ApiError::new(ErrorCode::InvalidParameter, TAG_IS_FIXED));
+        }
+        let handed_on = view.session.iter().flat_map(|session| session.tags());
+        tags.extend(handed_on.filter(|tag| tag.key.eq_ignore_ascii_case(key)).cloned());
+        transitive.push(key.clone());
+    }
+    Ok((tags, transitive))
+}

@@ -1,0 +1,265 @@
+//! Roles for subjects that an identity provider vouches for: pods of Kubernetes with the tokens of their service
+//! accounts, and every other client with a signed token of OpenID Connect. They have no credentials of this cluster
+//! before.
+//!
+//! The issuer that a token names may have several providers in an account, because clusters of Kubernetes have one
+//! default issuer. Each cluster signs with keys of its own, and policies know its provider by a URL of its own. A session
+//! begins if a provider vouches for the token and the role trusts that very provider. So no cluster can take the place
+//! of another, and one that is down or tells wrong keys is in nobody's way.
+
+mod claim_keys;
+mod jwks;
+mod jwks_cache;
+pub(crate) mod jwt;
+mod session_claims;
+#[cfg(test)]
+mod tests;
+mod token_review;
+impl Service {
+    /// Limits the places from which this node fetches the keys of identity providers to `sources`, none of which is the
+    /// cluster itself: `ports` are those of this node that are not in its membership. It is called once, before any
+    /// request.
+    pub fn fetch_keys_from(&self, sources: Destinations, ports: Vec<u16>) {
+        self.door.extension::<IdentityProviders>().limit(self.reach(sources, ports));
+    }
+}
+
+use std::sync::Arc;
+
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use state::{OidcProvider, State};
+use types::{AccountId, ApiError, ErrorCode, Principal, SessionName};
+
+use super::credentials::{Beginning, Begun, SessionAsked, begin};
+use super::messages::{AssumeRoleWithWebIdentityInput, AssumeRoleWithWebIdentityOutput};
+use super::operations::{assumed_role_user, policies, seconds};
+use super::validate::{WebIdentityRequest, assume_role_with_web_identity};
+use crate::pipeline::audit::{OpenRecord, Shown};
+use crate::pipeline::authenticate::must_be_bound;
+use crate::pipeline::authenticate::session::{Federation, Holder};
+use crate::pipeline::authorize::Action;
+use crate::pipeline::authorize::web_identity::may_assume_with_web_identity;
+use crate::pipeline::caller::{Answer, Caller};
+use crate::pipeline::egress::Destinations;
+use crate::pipeline::replicated::Replicated;
+use crate::pipeline::{Door, deadline};
+use crate::service::Service;
+
+pub(crate) use claim_keys::Claim;
+pub(crate) use jwks::Keys;
+pub(crate) use jwks_cache::IdentityProviders;
+use jwks_cache::Seat;
+use jwt::{Token, TokenClaims, Vouched, invalid, no_provider};
+
+/// Steps charged per byte of a verified token, for parsing and flattening its claims.
+const STEPS_PER_TOKEN_BYTE: u64 = 200;
+
+const RESERVED_ISSUER: &str = "The identity provider's condition keys would collide with built-in keys. Register it \
+                               under a fully qualified host name, with --token-issuer.";
+
+/// The caller of AssumeRoleWithWebIdentity, as the trust policy sees it.
+pub(crate) struct WebIdentity<'a> {
+    pub(crate) provider: &'a OidcProvider,
+    /// The client ID that the token's audience matched.
+    pub(crate) audience: &'a str,
+    pub(crate) session: &'a SessionName,
+    pub(crate) claims: &'a TokenClaims,
+    /// True if the token's `roles` claim lists the role.
+    pub(crate) is_role_authorized: bool,
+}
+
+impl<R: Replicated> Door<R> {
+    /// AssumeRoleWithWebIdentity: the one operation whose caller is not known. The proof is in the request.
+    pub(crate) async fn assume_role_with_web_identity(
+        &self,
+        caller: &Caller,
+        mut input: AssumeRoleWithWebIdentityInput,
+    ) -> Result<Answer<AssumeRoleWithWebIdentityOutput>, ApiError> {
+        let mut record = self.open_record(Action::AssumeRoleWithWebIdentity, caller);
+        input.show(&mut record);
+        let result = self.assume_recorded(caller, input, &mut record).await;
+        if let Ok(answer) = &result {
+            record.answered(&answer.output, answer.applied_index);
+        }
+        record.end(result).await
+    }
+
+    async fn assume_recorded(
+        &self,
+        caller: &Caller,
+        input: AssumeRoleWithWebIdentityInput,
+        record: &mut OpenRecord<'_>,
+    ) -> Result<Answer<AssumeRoleWithWebIdentityOutput>, ApiError> {
+        let _turn = self.enter(caller)?;
+        let request = assume_role_with_web_identity(input)?;
+        let token = Token::parse(request.token.expose_secret()).map_err(|error| self.nameless(caller.peer, error))?;
+        // Many pods come from one address: only those that fail are slowed, before anything is looked up or verified.
+        let claimed = (&request.role_arn, token.issuer(), token.claimed_subject());
+        let claim = self.throttle.enter_claim(caller, &claimed)?;
+        let result = self.assume_vouched(caller, &request, token, record).await;
+        match &result {
+            Ok(_) => self.throttle.claim_held(caller, claim),
+            Err(error) if is_failed_proof(error.code) => self.throttle.claim_failed(caller, claim),
+            Err(_) => {}
+        }
+        result
+    }
+
+    /// Begins the session, if a provider vouches for the token and the role lets its subject in.
+    async fn assume_vouched(
+        &self,
+        caller: &Caller,
+        request: &WebIdentityRequest,
+        token: Token<'_>,
+        record: &mut OpenRecord<'_>,
+    ) -> Result<Answer<AssumeRoleWithWebIdentityOutput>, ApiError> {
+        // Providers are looked up first, since their keys may have to be fetched; what counts is the state after that.
+        let before = self.replicated.read_barrier(deadline(caller)).await.map_err(crate::pipeline::no_quorum)?;
+        must_be_bound(&caller.credential, &before.state)
+            .inspect_err(|_| self.authenticator.tell_unbound(caller, &before.state))?;
+        let providers = providers(&before.state, &request.role_arn, token.issuer());
+        let seat = Seat::new();
+        let vouch = |provider| Box::pin(self.vouch(provider, request, &token, &before.state, &seat));
+        let mut vouching: FuturesUnordered<_> = providers.map(vouch).collect();
+        let mut refusal = None;
+        while let Some(vouched) = vouching.next().await {
+            let begun = match vouched {
+                Ok((provider, vouched)) => {
+                    self.begin_vouched(caller, request, &provider, &token, vouched, record).await
+                }
+                Err(error) => Err(error),
+            };
+            match begun {
+                Ok(answer) => return Ok(answer),
+                Err(error) if refusal.as_ref().is_none_or(|known| says(&error) >= says(known)) => refusal = Some(error),
+                Err(_) => {}
+            }
+        }
+        Err(refusal.unwrap_or_else(|| no_provider(token.issuer())))
+    }
+
+    /// Has a provider vouch for a token: by its keys, and by its API server if that reviews the tokens.
+    async fn vouch(
+        &self,
+        provider: Arc<OidcProvider>,
+        request: &WebIdentityRequest,
+        token: &Token<'_>,
+        state: &State,
+        seat: &Seat,
+    ) -> Result<(Arc<OidcProvider>, Vouched), ApiError> {
+        // Only operators may reach services on a node's own machine.
+        let may_be_here = state.is_first_account(provider.account);
+        let keys = self.extension::<IdentityProviders>().keys(&provider, token.key(), may_be_here, seat).await?;
+        let vouched = token.verify(&keys, &provider.facts.client_ids, self.clock.now())?;
+        self.extension::<IdentityProviders>().review(&provider, &request.token, &vouched, may_be_here, seat).await?;
+        Ok((provider, vouched))
+    }
+
+    /// Begins the session of a subject that a provider has vouched for, if the role lets it in.
+    async fn begin_vouched(
+        &self,
+        caller: &Caller,
+        request: &WebIdentityRequest,
+        provider: &OidcProvider,
+        token: &Token<'_>,
+        vouched: Vouched,
+        record: &mut OpenRecord<'_>,
+    ) -> Result<Answer<AssumeRoleWithWebIdentityOutput>, ApiError> {
+        // These checks come before the role is looked up, so that their errors do not reveal whether it exists.
+        if policy::is_reserved_issuer(provider.facts.issuer()) {
+            return Err(invalid(RESERVED_ISSUER));
+        }
+        record.work.steps.take(STEPS_PER_TOKEN_BYTE * request.token.len() as u64);
+        record.work.pause().await?;
+        let claims = token.claims()?;
+        let attributes = &claims.session.attributes;
+        let is_role_authorized = claims.session.authorizes_role(&request.role_arn)?;
+        let session = request.session_name(attributes.name.as_ref())?;
+
+        let published = self.replicated.read_barrier(deadline(caller)).await.map_err(crate::pipeline::no_quorum)?;
+        let (state, now) = (&published.state, self.clock.now());
+        let denied = || not_authorized(Action::AssumeRoleWithWebIdentity);
+        let is_same = |known: &&Arc<OidcProvider>| known.changed_at == provider.changed_at;
+        state.oidc_provider(&provider.facts.arn).filter(is_same).ok_or_else(denied)?;
+        let role = state.role_of_arn(&request.role_arn).ok_or_else(denied)?;
+        let Vouched { subject, audience } = vouched;
+        let federation = Federation {
+            provider: provider.facts.arn.clone(),
+            issuer: provider.facts.issuer().into(),
+            subject: subject.as_str().into(),
+            audience: audience.as_str().into(),
+        };
+        record.federation = Some(federation.clone());
+        let identity = WebIdentity { provider, audience: &audience, session: &session, claims, is_role_authorized };
+        may_assume_with_web_identity(caller, now, state, role, &identity, &record.work.steps, &mut record.decision)
+            .map_err(not_authorized)?;
+
+        let beginning = Beginning {
+            barrier: self.barrier(),
+            credential: &caller.credential,
+            index: published.applied_index,
+            lineage: published.state.lineage(),
+            now,
+        };
+        let asked = SessionAsked {
+            account: role.account,
+            holder: Holder::Role { role: role.id, session: session.clone() },
+            seconds: seconds(&request.limits, role)?,
+            mfa: None,
+            source_identity: attributes.source_identity.clone(),
+            tags: attributes.tags.clone(),
+            transitive: attributes.transitive.clone(),
+            policy: request.limits.policy.clone(),
+            policies: policies(&request.limits, role, state)?,
+            federation: Some(federation),
+        };
+        let Begun { credentials, packed_percent } = begin(&beginning, asked)?;
+        let principal: Principal = role.session(session.clone());
+        record.principal = Some(principal);
+        record.token_parameters = claims.session.audit_parameters();
+        let output = AssumeRoleWithWebIdentityOutput {
+            credentials,
+            subject_from_web_identity_token: subject,
+            assumed_role_user: assumed_role_user(role, &session),
+            packed_policy_size: packed_percent,
+            provider: provider.facts.arn.as_ref().to_owned(),
+            audience,
+            source_identity: attributes.source_identity.as_deref().map(str::to_owned),
+        };
+        Ok(Answer { output, applied_index: published.applied_index, age: None })
+    }
+}
+
+/// The providers whose tokens name that issuer, in the account of a role.
+fn providers(state: &State, role_arn: &str, issuer: &str) -> impl Iterator<Item = Arc<OidcProvider>> {
+    let account = role_arn.strip_prefix("arn:aws:iam::").and_then(|rest| rest.split(':').next()?.parse().ok());
+    let of_account = account.into_iter().flat_map(|account: AccountId| state.oidc_providers(account));
+    of_account.filter(move |known| known.facts.token_issuer() == issuer).cloned()
+}
+
+/// The rank of a refusal among those of several providers. A provider without the token's key says the least, and one
+/// that gives no answer says less than one that has verified the token.
+fn says(error: &ApiError) -> u8 {
+    match error.code {
+        ErrorCode::InvalidIdentityToken if error.message == jwt::NO_KEY => 0,
+        ErrorCode::IdentityProviderUnreachable => 1,
+        _ => 2,
+    }
+}
+
+fn not_authorized(action: Action) -> ApiError {
+    ApiError::new(ErrorCode::AccessDenied, format!("Not authorized to perform {}", action.name()))
+}
+
+/// Returns whether an attacker who tries tokens would see this error. An expired token costs as much to verify as a
+/// good one.
+const fn is_failed_proof(code: ErrorCode) -> bool {
+    matches!(
+        code,
+        ErrorCode::InvalidIdentityToken
+            | ErrorCode::ExpiredIdentityToken
+            | ErrorCode::IdentityProviderRejectedClaim
+            | ErrorCode::AccessDenied
+    )
+}

@@ -1,0 +1,245 @@
+//! Tokens as providers sign them, and as others would like to.
+
+use aws_lc_rs::rand::SystemRandom;
+use aws_lc_rs::signature::{
+    ECDSA_P256_SHA256_FIXED_SIGNING, ECDSA_P521_SHA512_FIXED_SIGNING, EcdsaKeyPair, Ed25519KeyPair, KeyPair,
+    RSA_PKCS1_SHA256, RsaKeyPair,
+};
+use aws_lc_rs::{hmac, rsa};
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use serde_json::{Value, json};
+use types::{ErrorCode, Timestamp};
+
+use super::jwks::Keys;
+use super::jwt::{Token, Vouched};
+
+const NOW: u64 = 1_700_000_000;
+
+/// A provider with a key of each kind.
+struct Provider {
+    rsa: RsaKeyPair,
+    ec: EcdsaKeyPair,
+    long_ec: EcdsaKeyPair,
+    ed: Ed25519KeyPair,
+}
+
+fn encoded(bytes: impl AsRef<[u8]>) -> String {
+    URL_SAFE_NO_PAD.encode(bytes)
+}
+
+impl Provider {
+    fn new() -> Self {
+        Self {
+            rsa: RsaKeyPair::generate(rsa::KeySize::Rsa2048).unwrap(),
+            ec: EcdsaKeyPair::generate(&ECDSA_P256_SHA256_FIXED_SIGNING).unwrap(),
+            long_ec: EcdsaKeyPair::generate(&ECDSA_P521_SHA512_FIXED_SIGNING).unwrap(),
+            ed: Ed25519KeyPair::generate().unwrap(),
+        }
+    }
+
+    fn jwks(&self) -> Value {
+        // DER: a sequence of two numbers, of 257 and of 3 bytes.
+        let rsa = self.rsa.public_key().as_ref();
+        let point = self.ec.public_key().as_ref();
+        let long = self.long_ec.public_key().as_ref();
+        json!({"keys": [
+            {"kty": "oct", "kid": "mac", "k": "c2VjcmV0"},
+            {"kty": "RSA", "kid": "rsa", "use": "sig", "alg": "RS256",
+             "n": encoded(&rsa[9..265]), "e": encoded(&rsa[267..])},
+            {"kty": "EC", "kid": "ec", "crv": "P-256", "x": encoded(&point[1..33]), "y": encoded(&point[33..])},
+            {"kty": "EC", "kid": "long", "crv": "P-521", "x": encoded(&long[1..67]), "y": encoded(&long[67..])},
+            {"kty": "OKP", "kid": "ed", "crv": "Ed25519", "x": encoded(self.ed.public_key())},
+        ]})
+    }
+
+    fn keys(&self) -> Keys {
+        Keys::parse(self.jwks().to_string().as_bytes()).unwrap()
+    }
+
+    fn sign(&self, key: &str, message: &[u8]) -> Vec<u8> {
+        let random = SystemRandom::new();
+        match key {
+            "ec" => self.ec.sign(&random, message).unwrap().as_ref().to_vec(),
+            "long" => self.long_ec.sign(&random, message).unwrap().as_ref().to_vec(),
+            "ed" => self.ed.sign(message).as_ref().to_vec(),
+            _ => {
+                let mut signature = vec![0; self.rsa.public_modulus_len()];
+                self.rsa.sign(&RSA_PKCS1_SHA256, &random, message, &mut signature).unwrap();
+                signature
+            }
+        }
+    }
+
+    fn token(&self, algorithm: &str, key: &str, claims: &Value) -> String {
+        let header = json!({"alg": algorithm, "kid": key, "typ": "JWT"});
+        let signed = format!("{}.{}", encoded(header.to_string()), encoded(claims.to_string()));
+        format!("{signed}.{}", encoded(self.sign(key, signed.as_bytes())))
+    }
+}
+
+fn claims() -> Value {
+    json!({
+        "iss": "https://idp.example", "sub": "system:serviceaccount:a:b", "aud": ["other", "sts.amazonaws.com"],
+        "exp": NOW + 600, "nbf": NOW, "iat": NOW, "kubernetes.io": {"namespace": "a"},
+    })
+}
+
+fn verify(keys: &Keys, token: &str) -> Result<Vouched, ErrorCode> {
+    let now = Timestamp::from_millis(NOW * 1_000);
+    let verified =
+        Token::parse(token.as_bytes()).and_then(|token| token.verify(keys, &["sts.amazonaws.com".into()], now));
+    verified.map_err(|error| error.code)
+}
+
+#[test]
+fn tokens_of_every_kind_of_key_are_taken() {
+    let provider = Provider::new();
+    for (algorithm, key) in [("RS256", "rsa"), ("ES256", "ec"), ("ES512", "long"), ("EdDSA", "ed")] {
+        let token = provider.token(algorithm, key, &claims());
+        for text in [token.clone(), format!("{token}\n"), format!(" {token}\r\n")] {
+            let vouched = verify(&provider.keys(), &text).unwrap();
+            assert_eq!(vouched.subject, "system:serviceaccount:a:b");
+            assert_eq!(vouched.audience, "sts.amazonaws.com");
+        }
+    }
+}
+
+#[test]
+fn numbers_of_a_key_may_begin_with_zeros() {
+    let provider = Provider::new();
+    let mut jwks = provider.jwks();
+    for member in ["n", "e"] {
+        let number = URL_SAFE_NO_PAD.decode(jwks["keys"][1][member].as_str().unwrap()).unwrap();
+        jwks["keys"][1][member] = encoded([&[0, 0][..], &number].concat()).into();
+    }
+    let keys = Keys::parse(jwks.to_string().as_bytes()).unwrap();
+    assert!(verify(&keys, &provider.token("RS256", "rsa", &claims())).is_ok());
+}
+
+#[test]
+fn an_algorithm_comes_from_the_key_and_never_from_the_token() {
+    let provider = Provider::new();
+    let keys = provider.keys();
+    let refused = Err(ErrorCode::InvalidIdentityToken);
+    // Right signatures under other names, and keys that are there for other algorithms.
+    for (algorithm, key) in
+        [("none", "rsa"), ("HS256", "rsa"), ("RS512", "rsa"), ("ES256", "rsa"), ("EdDSA", "ec"), ("rs256", "rsa")]
+    {
+        assert_eq!(verify(&keys, &provider.token(algorithm, key, &claims())), refused, "{algorithm} {key}");
+    }
+    for key in ["nobody", "mac"] {
+        assert_eq!(verify(&keys, &provider.token("RS256", key, &claims())), refused, "{key}");
+    }
+
+    // A MAC under the public key, which is no secret; and no signature at all.
+    let jwks = provider.jwks();
+    for key in ["rsa", "mac"] {
+        let signed = |algorithm: &str| {
+            let header = json!({"alg": algorithm, "kid": key}).to_string();
+            format!("{}.{}", encoded(header), encoded(claims().to_string()))
+        };
+        for secret in [jwks["keys"][1]["n"].as_str().unwrap().as_bytes(), b"secret"] {
+            let message = signed("HS256");
+            let mac = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, secret), message.as_bytes());
+            assert_eq!(verify(&keys, &format!("{message}.{}", encoded(mac))), refused);
+        }
+        assert_eq!(verify(&keys, &format!("{}.", signed("none"))), refused);
+    }
+    // An extension that must be understood is not.
+    let header = json!({"alg": "ES256", "kid": "ec", "crit": ["exp"], "exp": 1}).to_string();
+    let signed = format!("{}.{}", encoded(header), encoded(claims().to_string()));
+    let signature = encoded(provider.sign("ec", signed.as_bytes()));
+    assert_eq!(verify(&keys, &format!("{signed}.{signature}")), refused);
+}
+
+#[test]
+fn claims_that_do_not_hold_have_their_codes() {
+    use ErrorCode::{ExpiredIdentityToken, IdentityProviderRejectedClaim, InvalidIdentityToken};
+    let provider = Provider::new();
+    let keys = provider.keys();
+    let with = |name: &str, value: Value| {
+        let mut claims = claims();
+        match value {
+            Value::Null => _ = claims.as_object_mut().unwrap().remove(name),
+            value => claims[name] = value,
+        }
+        verify(&keys, &provider.token("ES256", "ec", &claims)).map(drop)
+    };
+    for (name, value, expected) in [
+        ("aud", json!("sts.amazonaws.com"), Ok(())),
+        ("aud", json!("another"), Err(InvalidIdentityToken)),
+        ("aud", json!([]), Err(InvalidIdentityToken)),
+        ("aud", Value::Null, Err(InvalidIdentityToken)),
+        ("aud", json!(7), Err(InvalidIdentityToken)),
+        ("exp", json!(NOW - 59), Ok(())),
+        ("exp", json!(NOW - 61), Err(ExpiredIdentityToken)),
+        ("exp", Value::Null, Err(InvalidIdentityToken)),
+        ("exp", json!("never"), Err(InvalidIdentityToken)),
+        ("nbf", json!(NOW + 299), Ok(())),
+        ("nbf", json!(NOW + 301), Err(IdentityProviderRejectedClaim)),
+        ("iat", json!(NOW + 61), Err(IdentityProviderRejectedClaim)),
+        ("nbf", Value::Null, Ok(())),
+        ("sub", Value::Null, Err(InvalidIdentityToken)),
+        ("sub", json!(""), Err(InvalidIdentityToken)),
+        ("iss", Value::Null, Err(InvalidIdentityToken)),
+    ] {
+        assert_eq!(with(name, value.clone()), expected, "{name} {value}");
+    }
+}
+
+#[test]
+fn keys_that_sign_nothing_are_no_keys() {
+    for text in ["", "{}", "[]", r#"{"keys": []}"#, r#"{"keys": [{"kty": "oct", "k": "AA"}]}"#, r#"{"keys": [{}]}"#] {
+        Keys::parse(text.as_bytes()).unwrap_err();
+    }
+    let mut jwks = Provider::new().jwks();
+    let key = jwks["keys"][1].clone();
+    jwks["keys"] = Value::Array(vec![key; types::limits::KEYS_PER_PROVIDER + 1]);
+    Keys::parse(jwks.to_string().as_bytes()).unwrap_err();
+}
+
+/// Each bit of a good token, and texts with several damages: nothing panics, and nothing is taken.
+#[test]
+fn no_damaged_token_is_taken() {
+    let provider = Provider::new();
+    let keys = provider.keys();
+    let token = provider.token("ES256", "ec", &claims());
+    verify(&keys, &token).unwrap();
+    let taken = |bytes: &[u8]| {
+        let now = Timestamp::from_millis(NOW * 1_000);
+        let parsed = Token::parse(bytes);
+        parsed.and_then(|token| token.verify(&keys, &["sts.amazonaws.com".into()], now)).is_ok()
+    };
+    for bit in 0..token.len() * 8 {
+        let mut damaged = token.clone().into_bytes();
+        damaged[bit / 8] ^= 1 << (bit % 8);
+        assert!(!taken(&damaged), "bit {bit}");
+    }
+    for length in 0..token.len() {
+        assert!(!taken(&token.as_bytes()[..length]), "cut at {length}");
+    }
+    const PIECES: [&[u8]; 8] = [b".", b"..", b"{}", b"eyJ", b"\"", b"\xff", b"=", b"AAAA"];
+    for _ in 0..3_000 {
+        let drawn: [u8; 8] = key_service::random();
+        let at = usize::from(u16::from_le_bytes([drawn[0], drawn[1]])) % token.len();
+        let piece = PIECES[usize::from(drawn[2]) % PIECES.len()];
+        let mut damaged = token.clone().into_bytes();
+        damaged.splice(at..(at + usize::from(drawn[3] % 8)).min(token.len()), piece.iter().copied());
+        assert!(damaged == token.as_bytes() || !taken(&damaged), "{drawn:?}");
+    }
+    // The parts of the token, damaged before they are encoded.
+    let parts: Vec<Vec<u8>> = token.split('.').map(|part| URL_SAFE_NO_PAD.decode(part).unwrap()).collect();
+    for _ in 0..3_000 {
+        let drawn: [u8; 4] = key_service::random();
+        let mut parts = parts.clone();
+        let part = &mut parts[usize::from(drawn[0]) % 3];
+        let at = usize::from(drawn[1]) % part.len();
+        if part[at] == drawn[2] {
+            continue;
+        }
+        part[at] = drawn[2];
+        let damaged = parts.iter().map(encoded).collect::<Vec<_>>().join(".");
+        assert!(!taken(damaged.as_bytes()), "{drawn:?}");
+    }
+}

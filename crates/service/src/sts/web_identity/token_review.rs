@@ -1,0 +1,220 @@
+//! Tokens that an API server of Kubernetes reviews.
+//!
+//! The signature of a token says nothing about the time after it was made. The API server refuses the tokens of pods and
+//! service accounts that were deleted. It is asked about tokens only that a key of the provider has signed, and
+//! its answer counts for a few seconds.
+
+use std::collections::HashMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use aws_lc_rs::digest::{Context, SHA256};
+use key_service::{Barrier, SealedKind};
+use net::{Asked, FetchError, Trust};
+use serde::{Deserialize, Serialize};
+use state::{OidcProvider, TokenReview};
+use types::{ApiError, ErrorCode, Plaintext, limits};
+use zeroize::Zeroizing;
+
+use super::jwks_cache::{Calls, IdentityProviders, Seat, asked, told};
+use super::jwt::{Vouched, invalid};
+
+/// Pause between two lines in the log about the same server.
+const COMPLAIN_EVERY: Duration = Duration::from_mins(1);
+/// Bytes of a message beside the token and its audience.
+const MESSAGE_BYTES: usize = 256;
+
+const REFUSED: &str =
+    "The API server of Kubernetes refuses the token. Its pod or its service account may have been deleted.";
+const NO_ANSWER: &str = "The API server of Kubernetes that reviews the identity provider's tokens gives no answer now.";
+
+/// The latest answers of API servers, by the digest of provider and token.
+#[derive(Default)]
+pub(super) struct Reviews(Mutex<HashMap<[u8; 32], (Instant, bool)>>);
+
+impl Reviews {
+    fn answers(&self) -> MutexGuard<'_, HashMap<[u8; 32], (Instant, bool)>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn answer(&self, name: &[u8; 32]) -> Option<bool> {
+        let answers = self.answers();
+        answers.get(name).filter(|(at, _)| at.elapsed() < limits::IDENTITY_REVIEW_AGE).map(|(_, answer)| *answer)
+    }
+
+    fn keep(&self, name: [u8; 32], answer: bool) {
+        let mut answers = self.answers();
+        if answers.len() >= limits::IDENTITY_REVIEWS {
+            answers.retain(|_, (at, _)| at.elapsed() < limits::IDENTITY_REVIEW_AGE);
+        }
+        // Without room it is asked again.
+        if answers.len() < limits::IDENTITY_REVIEWS {
+            answers.insert(name, (Instant::now(), answer));
+        }
+    }
+}
+
+impl IdentityProviders {
+    /// Has the API server of a provider review a token, if the provider has one.
+    ///
+    /// # Errors
+    /// InvalidIdentityToken for a token that the server refuses, IdentityProviderUnreachable.
+    pub(crate) async fn review(
+        &self,
+        provider: &OidcProvider,
+        token: &Plaintext,
+        vouched: &Vouched,
+        may_be_here: bool,
+        seat: &Seat,
+    ) -> Result<(), ApiError> {
+        if provider.review.is_none() {
+            return Ok(());
+        }
+        let name = name(provider, token);
+        let answer = match self.reviews.answer(&name) {
+            Some(answer) => answer,
+            None => {
+                let answer = self.ask(provider, token, vouched, may_be_here, seat).await?;
+                self.reviews.keep(name, answer);
+                answer
+            }
+        };
+        if answer { Ok(()) } else { Err(invalid(REFUSED)) }
+    }
+
+    async fn ask(
+        &self,
+        provider: &OidcProvider,
+        token: &Plaintext,
+        vouched: &Vouched,
+        may_be_here: bool,
+        seat: &Seat,
+    ) -> Result<bool, ApiError> {
+        let no_answer = || ApiError::new(ErrorCode::IdentityProviderUnreachable, NO_ANSWER);
+        let place = self.place(provider.uid);
+        let _waits = self.wait(&place, provider.account, seat).await.ok_or_else(no_answer)?;
+        let reach = self.reach();
+        let answer = match ApiServer::open(provider, &self.barrier) {
+            Ok(server) => server.accepts(token, vouched, &Calls::new(&reach, may_be_here).await).await,
+            Err(error) => Err(error),
+        };
+        answer.map_err(|error| {
+            if place.may_complain(COMPLAIN_EVERY) {
+                let url = &*provider.facts.url;
+                tracing::warn!(provider = url, error, "the tokens of an identity provider cannot be reviewed");
+            }
+            no_answer()
+        })
+    }
+}
+
+/// The digest by which the answer to a token is found. A change of the provider makes another one.
+fn name(provider: &OidcProvider, token: &Plaintext) -> [u8; 32] {
+    let mut digest = Context::new(&SHA256);
+    digest.update(&provider.uid.to_be_bytes());
+    digest.update(&provider.changed_at.to_be_bytes());
+    digest.update(token.expose_secret());
+    let mut name = [0; 32];
+    name.copy_from_slice(digest.finish().as_ref());
+    name
+}
+
+/// The API server of a provider, with the credential that it takes.
+pub(super) struct ApiServer<'a> {
+    review: &'a TokenReview,
+    credential: Plaintext,
+}
+
+/// A `TokenReview` of `authentication.k8s.io/v1`.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Message<'a> {
+    api_version: &'static str,
+    kind: &'static str,
+    spec: Spec<'a>,
+}
+
+#[derive(Serialize)]
+struct Spec<'a> {
+    token: &'a str,
+    audiences: [&'a str; 1],
+}
+
+/// The members of the answer that count.
+#[derive(Deserialize)]
+struct Reviewed {
+    #[serde(default)]
+    status: Status,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Status {
+    authenticated: bool,
+    user: User,
+    audiences: Vec<String>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct User {
+    username: String,
+}
+
+impl<'a> ApiServer<'a> {
+    /// Opens the credential for the API server of a provider.
+    ///
+    /// # Errors
+    /// A text for the log.
+    pub(super) fn open(provider: &'a OidcProvider, barrier: &Barrier) -> Result<Self, String> {
+        let review = provider.review.as_ref().ok_or("the provider has no API server")?;
+        let opened = barrier.open(SealedKind::ReviewCredential, provider.facts.arn.as_bytes(), &review.credential);
+        let opened = opened.map_err(|error| format!("the credential for the API server cannot be opened: {error}"))?;
+        Ok(Self { review, credential: Plaintext::copy_from(&opened) })
+    }
+
+    /// Gets the keys that the cluster signs tokens with.
+    pub(super) async fn keys(&self, calls: &Calls<'_>) -> Result<Vec<u8>, String> {
+        self.call(calls, "/openid/v1/jwks", None).await
+    }
+
+    /// Returns whether the server still accepts a token, for the same subject and audience.
+    async fn accepts(&self, token: &Plaintext, vouched: &Vouched, calls: &Calls<'_>) -> Result<bool, String> {
+        let token = str::from_utf8(token.expose_secret().trim_ascii()).map_err(|_| "the token is no text")?;
+        let message = Message {
+            api_version: "authentication.k8s.io/v1",
+            kind: "TokenReview",
+            spec: Spec { token, audiences: [&vouched.audience] },
+        };
+        // With all the room that it needs, so that no copy is left behind.
+        let room = token.len() + vouched.audience.len() + MESSAGE_BYTES;
+        let mut text = Zeroizing::new(Vec::with_capacity(room));
+        serde_json::to_writer(&mut *text, &message).map_err(|error| error.to_string())?;
+        let message = Plaintext::copy_from(&text);
+        // The answer repeats the token.
+        let answer =
+            Zeroizing::new(self.call(calls, "/apis/authentication.k8s.io/v1/tokenreviews", Some(&message)).await?);
+        let Reviewed { status } = serde_json::from_slice(&answer).map_err(|_| "the answer is no TokenReview")?;
+        let is_same = status.user.username == vouched.subject && status.audiences.contains(&vouched.audience);
+        Ok(status.authenticated && is_same)
+    }
+
+    async fn call(&self, calls: &Calls<'_>, path: &str, message: Option<&Plaintext>) -> Result<Vec<u8>, String> {
+        let trust = match &self.review.authorities {
+            Some(authorities) => Trust::Authorities(authorities),
+            None => Trust::System { thumbprints: &[] },
+        };
+        let address = format!("{}{path}", self.review.server);
+        let asked = Asked { bearer: Some(&self.credential), message, ..asked(&address, trust) };
+        calls.make(asked).await.map_err(|error| match &error {
+            FetchError::Status(status) if [401, 403].contains(&status.as_u16()) => format!(
+                "the API server refuses the credential of Conclave ({status}): give Conclave a new one by `conclave iam \
+                 oidc-provider review-tokens`"
+            ),
+            _ => format!("{}: {}", self.review.server, told(&error)),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests;

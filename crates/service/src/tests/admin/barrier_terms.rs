@@ -1,0 +1,436 @@
+//! Barrier terms by the clock and by the count, and their end: with the real keyring, and members that say what they
+//! are told to.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use consensus::{Holdings, NoQuorum, Proposal, ProposeError, Published, Receipt, StaleState};
+use key_service::{Barrier, KeyMaterial, Keyfile, Keyring, RootKeyProvider, TermBounds, record_term};
+use state::SealedKey;
+use tempfile::TempDir;
+use types::{ClusterId, NodeId, Timestamp};
+
+use crate::admin::barrier_terms::{ChangedTerms, Members, TermKeeper, Terms, TermsHealth, Turns};
+use crate::iam::messages::{CreateOpenIDConnectProviderInput, UpdateOpenIDConnectProviderTokenReviewInput};
+use crate::iam::{CreateOpenIDConnectProvider, UpdateOpenIDConnectProviderTokenReview};
+use crate::kms::CreateKey;
+use crate::kms::messages::CreateKeyInput;
+use crate::pipeline::Door;
+use crate::pipeline::consistency::RelaxedReads;
+use crate::pipeline::replicated::Replicated;
+use crate::pipeline::throttle::ServiceLimits;
+use crate::pipeline::vault::SecretValue;
+use crate::secrets::GetSecretValue;
+use crate::startup::new_pipeline;
+use crate::tests::support::world::{
+    ACCESS_KEY, ACCESS_KEY_SECRET, Cluster, START, World, account, bytes, caller, region, signed, text,
+};
+
+const CLUSTER: ClusterId = ClusterId([1; 16]);
+
+/// Three members, of which this node leads.
+#[derive(Clone)]
+struct Nodes {
+    cluster: Arc<Cluster>,
+    barrier: Arc<Barrier>,
+    told: Arc<Mutex<BTreeMap<NodeId, Result<Holdings, String>>>>,
+    /// The members that were compacted, in order.
+    compacted: Arc<Mutex<Vec<NodeId>>>,
+    /// 0 while another node leads.
+    raft_term: Arc<AtomicU64>,
+}
+
+impl Nodes {
+    fn change(&self, id: u64, change: impl FnOnce(&mut Holdings)) {
+        change(self.told.lock().unwrap().get_mut(&NodeId(id)).unwrap().as_mut().unwrap());
+    }
+}
+
+impl Replicated for Nodes {
+    fn local_state(&self) -> Arc<Published> {
+        self.cluster.local_state()
+    }
+
+    fn leading_term(&self) -> Option<u64> {
+        self.leads_in()
+    }
+
+    async fn read_barrier(&self, deadline: Instant) -> Result<Arc<Published>, NoQuorum> {
+        self.cluster.read_barrier(deadline).await
+    }
+
+    async fn read_stale(&self, max_age: Duration, deadline: Instant) -> Result<StaleState, NoQuorum> {
+        self.cluster.read_stale(max_age, deadline).await
+    }
+
+    async fn agreed_time(&self) -> Option<Timestamp> {
+        self.cluster.agreed_time().await
+    }
+
+    async fn propose(&self, proposal: Proposal, deadline: Instant) -> Result<Receipt, ProposeError> {
+        self.cluster.propose(proposal, deadline).await
+    }
+}
+
+impl Members for Nodes {
+    fn leads_in(&self) -> Option<u64> {
+        Some(self.raft_term.load(Ordering::Relaxed)).filter(|term| *term > 0)
+    }
+
+    async fn holdings(&self) -> BTreeMap<NodeId, Result<Holdings, String>> {
+        self.told.lock().unwrap().clone()
+    }
+
+    async fn compact(&self, member: NodeId) -> Result<(), String> {
+        self.compacted.lock().unwrap().push(member);
+        let (active, purged) = (self.barrier.active_term(), self.cluster.local_state().applied_index);
+        self.change(member.0, |said| (said.oldest_term, said.purged) = (active, purged));
+        Ok(())
+    }
+}
+
+/// The keyring of a node with a keyfile beside it.
+struct Keeper {
+    _dir: TempDir,
+    keyfile: Keyfile,
+    first: Keyring,
+    is_attended: AtomicBool,
+}
+
+impl Keeper {
+    fn keyring(&self, current: Option<&state::Keyring>) -> Keyring {
+        current.map_or_else(|| self.first.clone(), |current| Keyring::decode(&current.sealed).unwrap())
+    }
+}
+
+impl TermKeeper for Keeper {
+    fn terms(&self, current: Option<&state::Keyring>) -> Result<Terms, String> {
+        let keyring = self.keyring(current);
+        let newest = keyring.newest_term();
+        Ok(Terms { oldest: keyring.oldest_term(), newest, created: keyring.term_created(newest) })
+    }
+
+    fn rotate(&self, current: Option<&state::Keyring>) -> Result<ChangedTerms, String> {
+        if self.is_attended.load(Ordering::Relaxed) {
+            return Err("no provider opens the root key by itself".to_owned());
+        }
+        let mut keyring = self.keyring(current);
+        let providers: [&dyn RootKeyProvider; 1] = [&self.keyfile];
+        let unsealed = keyring.unseal(&providers).unwrap();
+        let newer = keyring.add_term(&unsealed.root, START).unwrap();
+        let chain = current.map_or(&[][..], |current| &current.terms);
+        Ok(ChangedTerms { terms: unsealed.barrier.extend_chain(chain, &newer), sealed: keyring.encode() })
+    }
+
+    fn retire(&self, current: Option<&state::Keyring>, oldest: u32) -> Result<ChangedTerms, String> {
+        let mut keyring = self.keyring(current);
+        keyring.retire_terms_before(oldest);
+        let chain = current.map_or(&[][..], |current| &current.terms);
+        Ok(ChangedTerms { terms: Barrier::cut_chain(chain, oldest).unwrap(), sealed: keyring.encode() })
+    }
+}
+
+struct Leader {
+    world: World,
+    nodes: Nodes,
+    door: Door<Nodes>,
+    keeper: Arc<Keeper>,
+    health: Arc<TermsHealth>,
+    turns: Turns,
+}
+
+impl Leader {
+    fn new(bounds: TermBounds) -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let keyfile = Keyfile::create(dir.path().join("keyfile")).unwrap();
+        let (first, unsealed) = Keyring::create(CLUSTER, &[&keyfile], START).unwrap();
+        let world = World::with_barrier(ServiceLimits::default(), Arc::new(unsealed.barrier));
+        let keeper = Arc::new(Keeper { _dir: dir, keyfile, first, is_attended: AtomicBool::new(false) });
+        let said = Holdings {
+            applied: 1,
+            log_from: 1,
+            purged: 0,
+            state_from: 0,
+            active_term: 1,
+            oldest_term: 1,
+            sealed_records: 10,
+            is_receiving: false,
+            set_aside: 0,
+        };
+        let nodes = Nodes {
+            cluster: world.cluster.clone(),
+            barrier: world.barrier.clone(),
+            told: Arc::new(Mutex::new((1..=3).map(|id| (NodeId(id), Ok(said))).collect())),
+            compacted: Arc::default(),
+            raft_term: Arc::new(AtomicU64::new(3)),
+        };
+        let door = new_pipeline(
+            nodes.clone(),
+            world.barrier.clone(),
+            vec![region("us-east-1")],
+            world.door.clock.clone(),
+            world.records.clone(),
+            ServiceLimits::default(),
+            RelaxedReads::default(),
+        );
+        let health = Arc::<TermsHealth>::default();
+        let turns = Turns::new(keeper.clone(), bounds, Some(Duration::ZERO), health.clone());
+        Self { world, nodes, door, keeper, health, turns }
+    }
+
+    /// One turn, after which every node that answers has taken what was applied.
+    async fn turn(&mut self) -> bool {
+        let goes_on = self.turns.take(&self.door).await;
+        self.settle();
+        goes_on
+    }
+
+    fn settle(&self) {
+        if let Some(current) = self.world.state().keyring() {
+            self.world.barrier.admit_chain(&current.terms).unwrap();
+            self.world.barrier.retire_before(self.keeper.keyring(Some(current)).oldest_term());
+        }
+        let active = self.world.barrier.active_term();
+        for said in self.nodes.told.lock().unwrap().values_mut().flatten() {
+            said.sealed_records = if said.active_term == active { said.sealed_records } else { 0 };
+            said.active_term = active;
+        }
+    }
+
+    fn terms(&self) -> Terms {
+        self.keeper.terms(self.world.state().keyring().map(Arc::as_ref)).unwrap()
+    }
+
+    fn oldest_and_newest(&self) -> (u32, u32) {
+        let terms = self.terms();
+        (terms.oldest, terms.newest)
+    }
+
+    /// The terms that keys in the state are sealed under.
+    fn terms_of_keys(&self) -> Vec<u32> {
+        let state = self.world.state();
+        let term = |(key, sealed): (SealedKey, &Arc<[u8]>)| match key {
+            SealedKey::Material { .. } => KeyMaterial::sealing_term(sealed).unwrap(),
+            _ => record_term(sealed).unwrap(),
+        };
+        let mut terms: Vec<u32> = state.sealed_keys().map(term).collect();
+        terms.dedup();
+        terms
+    }
+}
+
+/// Makes an identity provider with a sealed credential.
+async fn review_tokens(world: &World) {
+    let provider = CreateOpenIDConnectProviderInput { url: text("https://idp.example"), ..Default::default() };
+    let made = world.write::<CreateOpenIDConnectProvider>(provider).await.unwrap();
+    let review = UpdateOpenIDConnectProviderTokenReviewInput {
+        open_id_connect_provider_arn: Some(made.open_id_connect_provider_arn),
+        server: text("https://k8s.example:6443"),
+        server_credential: bytes("credential"),
+        authorities: None,
+    };
+    world.write::<UpdateOpenIDConnectProviderTokenReview>(review).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_term_that_is_old_enough_is_followed_and_retired_and_all_stays_readable() {
+    let mut leader = Leader::new(TermBounds::default());
+    leader.world.create("app", Some("value")).await.unwrap();
+    leader.world.write::<CreateKey>(CreateKeyInput::default()).await.unwrap();
+    review_tokens(&leader.world).await;
+    leader.world.pass_days(89);
+    assert!(!leader.turn().await);
+    assert_eq!(leader.oldest_and_newest(), (1, 1));
+
+    leader.world.pass_days(1);
+    assert!(leader.turn().await);
+    assert_eq!((leader.oldest_and_newest(), leader.world.barrier.active_term()), ((1, 2), 2));
+    assert_eq!(leader.terms_of_keys(), [1]);
+
+    // The new one is of `START` by the keeper, so this test says no more of its age.
+    leader.turns = Turns::new(
+        leader.keeper.clone(),
+        TermBounds { age: Duration::MAX, ..TermBounds::default() },
+        Some(Duration::ZERO),
+        leader.health.clone(),
+    );
+    let mut turns = 0;
+    while leader.turn().await {
+        turns += 1;
+        assert!(turns < 20, "it does not come to an end");
+    }
+    assert_eq!((leader.oldest_and_newest(), leader.world.barrier.terms()), ((2, 2), vec![2]));
+    assert_eq!(leader.terms_of_keys(), [2]);
+    assert_eq!(*leader.nodes.compacted.lock().unwrap(), [1, 2, 3].map(NodeId));
+    assert!(leader.world.state().keyring().unwrap().retired_at > 0);
+    // The signature is checked with a secret that was sealed again, and the value opens with material that was.
+    let by_key = caller(signed(ACCESS_KEY, ACCESS_KEY_SECRET), "us-east-1");
+    let input = crate::secrets::messages::GetSecretValueInput {
+        secret_id: Some("app".to_owned()),
+        version_id: None,
+        version_stage: None,
+    };
+    let read = leader.door.read::<GetSecretValue>(&by_key, input).await.unwrap().output;
+    assert!(matches!(&read.value, SecretValue::String(value) if value.expose_secret() == b"value"));
+    assert!(!leader.turn().await, "there is nothing more to do");
+    assert_eq!(account(), leader.world.state().cluster().unwrap().account);
+}
+
+#[tokio::test]
+async fn a_term_that_has_sealed_enough_is_followed() {
+    let mut leader = Leader::new(TermBounds { records: 1_000, ..TermBounds::default() });
+    for (id, records) in [(1, 600), (2, 200), (3, 199)] {
+        leader.nodes.change(id, |said| said.sealed_records = records);
+    }
+    leader.turn().await;
+    assert_eq!(leader.oldest_and_newest(), (1, 1));
+    leader.nodes.change(3, |said| said.sealed_records = 200);
+    leader.turn().await;
+    assert_eq!(leader.oldest_and_newest(), (1, 2));
+    leader.turn().await;
+    assert_eq!(leader.terms().newest, 2, "what was sealed under the first term does not count for the second");
+}
+
+#[tokio::test]
+async fn a_member_that_does_not_say_counts_as_the_busiest() {
+    let mut leader = Leader::new(TermBounds { records: 1_000, ..TermBounds::default() });
+    leader.nodes.change(1, |said| said.sealed_records = 495);
+    leader.nodes.change(2, |said| said.sealed_records = 9);
+    leader.nodes.told.lock().unwrap().insert(NodeId(3), Err("no answer".to_owned()));
+    leader.turn().await;
+    assert_eq!(leader.oldest_and_newest(), (1, 1));
+    leader.nodes.change(1, |said| said.sealed_records = 496);
+    leader.turn().await;
+    assert_eq!(leader.oldest_and_newest(), (1, 2));
+}
+
+#[tokio::test]
+async fn a_rotation_that_nobody_can_make_shows_until_it_is_made() {
+    let mut leader = Leader::new(TermBounds::default());
+    leader.keeper.is_attended.store(true, Ordering::Relaxed);
+    leader.turn().await;
+    assert!(!leader.health.is_overdue());
+    leader.world.pass_days(90);
+    let proposals = leader.world.cluster.lock().proposals;
+    assert!(!leader.turn().await);
+    assert!(leader.health.is_overdue());
+    assert_eq!(leader.world.cluster.lock().proposals, proposals);
+    // Another leader says it for itself.
+    leader.nodes.raft_term.store(0, Ordering::Relaxed);
+    assert!(!leader.turn().await);
+    assert!(!leader.health.is_overdue());
+    leader.nodes.raft_term.store(5, Ordering::Relaxed);
+    leader.turn().await;
+    assert!(leader.health.is_overdue());
+    leader.keeper.is_attended.store(false, Ordering::Relaxed);
+    leader.turn().await;
+    assert_eq!((leader.health.is_overdue(), leader.terms().newest), (false, 2));
+}
+
+/// A leader whose keyring has two terms, and whose state has nothing that is sealed under the first.
+async fn with_two_terms() -> Leader {
+    let mut leader = Leader::new(TermBounds { records: 15, age: Duration::MAX });
+    assert!(leader.turn().await);
+    assert!(leader.turn().await);
+    assert_eq!((leader.oldest_and_newest(), leader.terms_of_keys()), ((1, 2), vec![2]));
+    assert!(leader.nodes.compacted.lock().unwrap().is_empty());
+    leader
+}
+
+/// A change of a member's answer.
+type Told = dyn Fn(&Holdings) -> Result<Holdings, String>;
+
+#[tokio::test]
+async fn no_term_is_retired_while_a_member_may_need_it() {
+    let silent = |_: &Holdings| Err("no answer".to_owned());
+    let behind = |said: &Holdings| Ok(Holdings { active_term: 1, ..*said });
+    let cases: [&Told; 2] = [&silent, &behind];
+    for case in cases {
+        let mut leader = with_two_terms().await;
+        for _ in 0..8 {
+            let told = leader.nodes.told.lock().unwrap()[&NodeId(2)].clone();
+            if let Ok(said) = told {
+                leader.nodes.told.lock().unwrap().insert(NodeId(2), case(&said));
+            }
+            // `turn` would have the member take the term.
+            assert!(!leader.turns.take(&leader.door).await);
+        }
+        assert_eq!(leader.oldest_and_newest(), (1, 2));
+        assert!(leader.nodes.compacted.lock().unwrap().is_empty());
+    }
+}
+
+#[tokio::test]
+async fn a_term_stays_as_long_as_sessions_that_it_has_sealed_may_last() {
+    let mut leader = with_two_terms().await;
+    let (keeper, health) = (leader.keeper.clone(), leader.health.clone());
+    let longest = Duration::from_secs(129_600);
+    leader.turns =
+        Turns::new(keeper, TermBounds { age: Duration::MAX, ..TermBounds::default() }, Some(longest), health);
+    leader.world.pass_days(1);
+    assert!(!leader.turn().await);
+    assert!(leader.nodes.compacted.lock().unwrap().is_empty());
+    leader.world.pass_days(1);
+    while leader.turn().await {}
+    assert_eq!(leader.oldest_and_newest(), (2, 2));
+}
+
+#[tokio::test]
+async fn what_a_member_held_before_the_others_sealed_under_the_new_term_does_not_count() {
+    let mut leader = with_two_terms().await;
+    for id in 1..=3 {
+        leader.nodes.change(id, |said| said.oldest_term = 2);
+    }
+    assert!(leader.turn().await, "an index is taken");
+    assert_eq!(leader.oldest_and_newest(), (1, 2));
+    // Their logs begin before the index, so something older may still come from one member to another.
+    for id in 1..=3 {
+        assert!(leader.turn().await);
+        assert_eq!(leader.nodes.compacted.lock().unwrap().last(), Some(&NodeId(id)));
+    }
+    // And a snapshot on its way may be older than all of that.
+    leader.nodes.change(3, |said| said.is_receiving = true);
+    assert!(leader.turn().await);
+    assert_eq!((leader.oldest_and_newest(), leader.nodes.compacted.lock().unwrap().len()), ((1, 2), 4));
+    leader.nodes.change(3, |said| said.is_receiving = false);
+    leader.turn().await;
+    assert_eq!(leader.oldest_and_newest(), (2, 2));
+}
+
+#[tokio::test]
+async fn a_leader_that_was_deposed_meanwhile_begins_anew() {
+    let mut leader = with_two_terms().await;
+    assert!(leader.turn().await, "an index is taken");
+    for _ in 0..3 {
+        leader.turn().await;
+    }
+    leader.nodes.raft_term.store(4, Ordering::Relaxed);
+    assert!(leader.turn().await);
+    assert_eq!(leader.oldest_and_newest(), (1, 2), "an index of its own is taken first");
+    leader.nodes.raft_term.store(0, Ordering::Relaxed);
+    assert!(!leader.turn().await);
+    leader.nodes.raft_term.store(4, Ordering::Relaxed);
+    assert!(leader.turn().await);
+    assert_eq!(leader.oldest_and_newest(), (1, 2));
+    let mut turns = 0;
+    while leader.turn().await {
+        turns += 1;
+        assert!(turns < 10);
+    }
+    assert_eq!(leader.oldest_and_newest(), (2, 2));
+}
+
+#[tokio::test]
+async fn a_keyring_that_changes_meanwhile_is_not_overwritten() {
+    let mut leader = Leader::new(TermBounds { records: 15, ..TermBounds::default() });
+    let keeper = leader.keeper.clone();
+    leader.world.before_next_proposal(move |replication| {
+        let ChangedTerms { sealed, terms } = keeper.rotate(None).unwrap();
+        let set = state::SetKeyring { revision: 1, sealed: sealed.into(), terms: terms.into(), retires: false };
+        replication.commit(state::Command::SetKeyring(set)).unwrap();
+    });
+    assert!(!leader.turn().await, "a conflict");
+    assert_eq!((leader.oldest_and_newest(), leader.world.state().keyring().unwrap().revision), ((1, 2), 1));
+}

@@ -1,0 +1,154 @@
+//! Authorities that operators give the cluster: their keys are sealed, and none comes or goes that a member needs.
+
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use api::cluster::{DropAuthorityInput, ListCertificatesInput, SetAuthorityInput, SetClientAuthorityInput};
+use consensus::{OpenedAuthority, trusted_authorities};
+use net::pki::CertificateAuthority;
+use state::{AuthorityRole, Boots, CertificateNote, Command, DataId, NodeCertificates, NoteCertificates, RegisterBoot};
+use types::{ApiError, ErrorCode, NodeId, Timestamp};
+
+use crate::admin::certificates::{DropAuthority, ListCertificates, SetAuthority, SetClientAuthority};
+use crate::tests::support::world::{START, World, bytes, text};
+
+const NODE: NodeId = NodeId(3);
+
+fn now() -> SystemTime {
+    UNIX_EPOCH + Duration::from_millis(START.as_millis())
+}
+
+fn authority(name: &str) -> CertificateAuthority {
+    CertificateAuthority::create(name, now()).unwrap()
+}
+
+fn pem(authority: &CertificateAuthority) -> &str {
+    authority.to_pem().0
+}
+
+/// A cluster of one node.
+fn world() -> World {
+    let world = World::new();
+    let boots = Boots::new(1, vec![7]).unwrap();
+    let boot = RegisterBoot { node: NODE, data: DataId([3; 16]), boots };
+    world.cluster.lock().commit(Command::RegisterBoot(boot)).unwrap();
+    world
+}
+
+/// The node reports a certificate by this authority, and an authority of clients in its file.
+fn report(world: &World, signer: &CertificateAuthority, number: u32, clients: &CertificateAuthority) {
+    let note = CertificateNote { ends: Timestamp::ZERO, renews: None, authority: number, path: "node.pem".into() };
+    let certificates = NodeCertificates {
+        node: NODE,
+        keys: vec![[7; 32]],
+        peer: note.clone(),
+        node_authority: pem(signer).into(),
+        server: CertificateNote { authority: 0, ..note },
+        client_authorities: vec![pem(clients).into()],
+        clients: Vec::new(),
+    };
+    world.cluster.lock().commit(Command::NoteCertificates(NoteCertificates { certificates })).unwrap();
+}
+
+async fn set(world: &World, authority: &CertificateAuthority) -> Result<(), ApiError> {
+    let (certificate, key) = authority.to_pem();
+    let private_key = bytes(key.expose_secret());
+    let input = SetAuthorityInput { authority: text("node"), certificate: text(certificate), private_key };
+    world.write::<SetAuthority>(input).await
+}
+
+async fn set_client(world: &World, authority: &CertificateAuthority, trusted: bool) -> Result<(), ApiError> {
+    let input = SetClientAuthorityInput { certificate: text(pem(authority)), trusted: Some(trusted) };
+    world.write::<SetClientAuthority>(input).await
+}
+
+#[track_caller]
+fn is_refused(result: Result<(), ApiError>, message: &str) {
+    let error = result.unwrap_err();
+    assert_eq!(error.code, ErrorCode::InvalidRequest);
+    assert!(error.message.contains(message), "{}", error.message);
+}
+
+#[tokio::test]
+async fn the_authority_of_nodes_changes_in_steps_that_leave_no_node_behind() {
+    let world = world();
+    let [first, second, third, clients] = ["one", "two", "three", "clients"].map(authority);
+    is_refused(set(&world, &first).await, "Node 3 has not reported its certificates yet");
+    report(&world, &first, 0, &clients);
+    is_refused(set(&world, &second).await, "has not signed the certificates that all nodes have");
+    set(&world, &first).await.unwrap();
+    let role = AuthorityRole::Node;
+    let opened = OpenedAuthority::open(&world.state(), &world.barrier, role).unwrap();
+    assert_eq!(opened.authority().to_pem().1.expose_secret(), first.to_pem().1.expose_secret());
+
+    set(&world, &second).await.unwrap();
+    set(&world, &second).await.unwrap();
+    assert_eq!(trusted_authorities(&world.state(), role), [pem(&second), pem(&first)].concat());
+    is_refused(set(&world, &third).await, "the one before it is still trusted");
+    let drop = || world.write::<DropAuthority>(DropAuthorityInput { authority: text("node") });
+    is_refused(drop().await, "Node 3 has no certificate of the new node authority yet");
+    let shown = world.read::<ListCertificates>(ListCertificatesInput::default()).await.unwrap();
+    assert_eq!((shown.authorities[0].number, shown.authorities[0].waits_for.as_slice()), (2, [NODE].as_slice()));
+
+    report(&world, &second, 2, &clients);
+    drop().await.unwrap();
+    assert_eq!(trusted_authorities(&world.state(), role), pem(&second));
+}
+
+#[tokio::test]
+async fn clients_keep_an_authority_and_it_is_none_of_the_cluster() {
+    let world = world();
+    let [nodes, old, new] = ["nodes", "old clients", "new clients"].map(authority);
+    report(&world, &nodes, 0, &old);
+    set(&world, &nodes).await.unwrap();
+    is_refused(set_client(&world, &nodes, true).await, "signs certificates of the cluster itself");
+    is_refused(set(&world, &old).await, "signs certificates of clients");
+    is_refused(set_client(&world, &old, false).await, "Node 3 would trust no authority of clients any more");
+    set_client(&world, &new, true).await.unwrap();
+    set_client(&world, &old, false).await.unwrap();
+    is_refused(set_client(&world, &new, false).await, "Node 3 would trust no authority of clients any more");
+}
+
+#[tokio::test]
+async fn no_ca_is_dropped_before_the_nodes_have_reported() {
+    // As in a cluster's first second, the state knows no node.
+    let world = World::new();
+    let [first, clients] = ["one", "clients"].map(authority);
+    rotate_server_ca(&world).await;
+    let dropped = world.write::<DropAuthority>(DropAuthorityInput { authority: text("server") }).await;
+    is_refused(dropped, "No node has reported its certificates yet");
+    is_refused(set_client(&world, &clients, false).await, "No node has reported its certificates yet");
+    is_refused(set(&world, &first).await, "No node has reported its certificates yet");
+}
+
+#[tokio::test]
+async fn report_of_an_unregistered_node_does_not_allow_a_drop() {
+    let world = World::new();
+    report(&world, &authority("nodes"), 1, &authority("clients"));
+    rotate_server_ca(&world).await;
+    let dropped = world.write::<DropAuthority>(DropAuthorityInput { authority: text("server") }).await;
+    is_refused(dropped, "Node 3 has not reported its certificates yet");
+}
+
+#[tokio::test]
+async fn report_that_predates_the_cas_does_not_allow_a_drop() {
+    let world = world();
+    let [nodes, clients] = ["nodes", "clients"].map(authority);
+    report(&world, &nodes, 0, &clients);
+    set(&world, &nodes).await.unwrap();
+    rotate_server_ca(&world).await;
+    let drop = || world.write::<DropAuthority>(DropAuthorityInput { authority: text("server") });
+    is_refused(drop().await, "Node 3 has not reported its certificates yet");
+    // The server certificate really is external.
+    report(&world, &nodes, 1, &clients);
+    drop().await.unwrap();
+}
+
+/// Gives the cluster a server CA and then its successor.
+async fn rotate_server_ca(world: &World) {
+    for ca in ["first servers", "next servers"].map(authority) {
+        let (certificate, key) = ca.to_pem();
+        let private_key = bytes(key.expose_secret());
+        let input = SetAuthorityInput { authority: text("server"), certificate: text(certificate), private_key };
+        world.write::<SetAuthority>(input).await.unwrap();
+    }
+}

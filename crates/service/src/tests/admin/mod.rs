@@ -1,0 +1,5 @@
+//! Tests of cluster administration.
+
+mod barrier_terms;
+mod certificates;
+mod recover_secret;

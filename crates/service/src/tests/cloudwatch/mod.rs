@@ -1,0 +1,98 @@
+//! Points as they grow old, and the audit trail as a log group.
+
+mod budgets;
+mod cis;
+mod counting;
+mod history;
+mod topic_policies;
+mod usage;
+mod validation;
+
+use ::monitoring::{Statistic, periods};
+use api::logs::FilterLogEventsInput;
+use api::monitoring::{MetricDatumInput, PutMetricDataInput};
+use api::{Output, Value, Writer};
+use state::{Command, TidyMonitoring};
+use types::{Steps, Timestamp};
+
+use super::support::world::{START, World, text};
+use crate::cloudwatch::{FilterLogEvents, PutMetricData};
+
+#[tokio::test]
+async fn old_points_lose_their_detail_and_keep_their_sum_until_they_end() {
+    let world = World::new();
+    let datum = |number: u32| MetricDatumInput {
+        metric_name: text("orders"),
+        timestamp: Some(Timestamp::from_millis(START.as_millis() - u64::from(number) * 7_000)),
+        value: Some(f64::from(number) / 10.0),
+        storage_resolution: Some(1),
+        ..Default::default()
+    };
+    let input = PutMetricDataInput { namespace: text("Shop"), metric_data: Some((1..=1_000).map(datum).collect()) };
+    world.write::<PutMetricData>(input).await.unwrap();
+    let mut before = usize::MAX;
+    for days in [0, 1, 20, 70] {
+        tidy_after(&world, days);
+        let (state, all_time) = (world.state(), (Timestamp::ZERO, START.plus_days(1)));
+        let (all, series) = (state.monitoring(), state.monitoring().all_series().next().unwrap());
+        let whole = periods(all, series, all_time, u32::MAX, START, false, &Steps::default()).unwrap();
+        assert_eq!(Statistic::Sum.of(&whole[0], &Steps::default()), Ok(Some(50_050.0)), "after {days} days");
+        let points = all.points(series.uid, all_time.0, all_time.1).count();
+        assert!(points < before, "{points} points after {days} days");
+        before = points;
+    }
+    tidy_after(&world, 400);
+    assert_eq!(world.state().monitoring().all_series().count(), 0);
+}
+
+fn tidy_after(world: &World, days: u64) {
+    world.pass_days(days);
+    let not_after = world.cluster.lock().next_stamp();
+    world.cluster.lock().commit(Command::TidyMonitoring(TidyMonitoring { not_after })).unwrap();
+    assert!(!world.state().monitoring().has_to_tidy(not_after));
+}
+
+/// The messages and the token of a page of events.
+#[derive(Default)]
+struct Page(Vec<String>, Option<String>);
+
+impl Writer for Page {
+    fn is_aws(&self) -> bool {
+        true
+    }
+
+    fn member(&mut self, name: &'static str, value: Value<'_>) {
+        match (name, value) {
+            (_, Value::List(events)) => events.each(&mut |event| self.member("", event)),
+            (_, Value::Object(event)) => event.members(self),
+            ("message", Value::Text(message)) => self.0.push(message.to_owned()),
+            ("nextToken", Value::Text(token)) => self.1 = Some(token.to_owned()),
+            _ => {}
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_crowded_trail_is_read_in_the_order_of_time_with_each_record_once() {
+    let world = World::new();
+    // More records than one search reads, in one millisecond and over days.
+    for number in 0..2_300 {
+        world.describe(&format!("secret-{number}.")).await.unwrap_err();
+        world.pass_minutes(u64::from(number >= 1_100));
+    }
+    let (mut read, mut next_token) = (Vec::new(), None);
+    loop {
+        let (log_group_name, filter_pattern) = (text("conclave/cloudtrail"), text("{ $.eventName = DescribeSecret }"));
+        let input =
+            FilterLogEventsInput { log_group_name, filter_pattern, next_token, limit: Some(700), ..Default::default() };
+        let mut page = Page::default();
+        world.read::<FilterLogEvents>(input).await.unwrap().members(&mut page);
+        read.extend(page.0);
+        next_token = page.1;
+        if next_token.is_none() {
+            break;
+        }
+    }
+    assert_eq!(read.len(), 2_300);
+    assert!(read.iter().enumerate().all(|(number, message)| message.contains(&format!("secret-{number}."))));
+}

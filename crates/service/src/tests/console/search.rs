@@ -1,0 +1,102 @@
+//! SearchSecrets: filters, orders, pages and folders.
+
+use api::console::SearchSecretsInput;
+use types::ErrorCode;
+
+use crate::console::SearchSecrets;
+use crate::secrets::CreateSecret;
+use crate::secrets::messages::{CreateSecretInput, TagInput};
+use crate::tests::support::world::{World, bytes, text, token};
+
+/// Five secrets, one made each day in this order. `old/ftp` is marked for deletion.
+async fn world() -> World {
+    let world = World::new();
+    for (name, description, team) in [
+        ("prod/pay/db", "Main Database", "pay"),
+        ("old/ftp", "uploads", "ops"),
+        ("prod/mail", "relay", "ops"),
+        ("top", "copy of the database", "pay=ments"),
+        ("prod/pay/card", "key", "pay"),
+    ] {
+        let input = CreateSecretInput {
+            name: text(name),
+            description: text(description),
+            client_request_token: text(&token("first")),
+            secret_string: bytes("value"),
+            tags: Some(vec![TagInput { key: text("team"), value: text(team) }]),
+            ..Default::default()
+        };
+        world.write::<CreateSecret>(input).await.unwrap();
+        world.pass_days(1);
+    }
+    world.pass_hours(1);
+    world.delete("old/ftp", None).await.unwrap();
+    world
+}
+
+/// The names on all pages of two. Each page has to count them all.
+async fn names(world: &World, search: impl Fn(&mut SearchSecretsInput)) -> String {
+    let (mut names, mut totals, mut next_token) = (Vec::new(), Vec::new(), None);
+    loop {
+        let mut input = SearchSecretsInput { max_results: Some(2), next_token, ..Default::default() };
+        search(&mut input);
+        let found = world.read::<SearchSecrets>(input).await.unwrap();
+        names.extend(found.secrets.iter().map(|row| row.secret.name.to_string()));
+        totals.push(found.total);
+        next_token = found.next_token;
+        if next_token.is_none() {
+            assert!(totals.iter().all(|total| *total == names.len()), "{totals:?} for {names:?}");
+            return names.join(" ");
+        }
+    }
+}
+
+#[tokio::test]
+async fn each_filter_narrows_the_list() {
+    let world = &world().await;
+    assert_eq!(names(world, |_| ()).await, "old/ftp prod/mail prod/pay/card prod/pay/db top");
+    assert_eq!(names(world, |input| input.words = text("DATAbase")).await, "prod/pay/db top");
+    assert_eq!(names(world, |input| input.words = text(" rod/  ops ")).await, "prod/mail");
+    assert_eq!(names(world, |input| input.words = text("value")).await, "");
+    assert_eq!(names(world, |input| input.name_prefix = text("prod/pay")).await, "prod/pay/card prod/pay/db");
+    assert_eq!(names(world, |input| input.tag = text("team=pay")).await, "prod/pay/card prod/pay/db");
+    assert_eq!(names(world, |input| input.tag = text("team=pay=ments")).await, "top");
+    assert_eq!(names(world, |input| input.tag = text("tea")).await, "");
+    assert_eq!(names(world, |input| input.state = text("deleted")).await, "old/ftp");
+    assert_eq!(names(world, |input| input.state = text("rotating")).await, "");
+    assert_eq!(names(world, |input| input.unread_days = Some(4)).await, "old/ftp prod/pay/db");
+}
+
+#[tokio::test]
+async fn dates_order_the_newest_first() {
+    let world = &world().await;
+    let created = names(world, |input| input.sort_by = text("created")).await;
+    assert_eq!(created, "prod/pay/card top prod/mail old/ftp prod/pay/db");
+    world.pass_days(1);
+    world.put("prod/mail", &token("second"), "other", &["AWSCURRENT"]).await.unwrap();
+    assert!(names(world, |input| input.sort_by = text("changed")).await.starts_with("prod/mail "));
+}
+
+#[tokio::test]
+async fn folders_end_at_the_next_slash() {
+    let world = world().await;
+    for (prefix, expected) in [("", &["old/", "prod/"][..]), ("prod/", &["prod/pay/"]), ("prod/pay/", &[]), ("ä", &[])]
+    {
+        let input = SearchSecretsInput { name_prefix: text(prefix), ..Default::default() };
+        assert_eq!(world.read::<SearchSecrets>(input).await.unwrap().folders, expected, "{prefix}");
+    }
+}
+
+#[tokio::test]
+async fn a_search_outside_the_limits_is_refused() {
+    let (world, none) = (World::new(), SearchSecretsInput::default);
+    for (input, expected) in [
+        (SearchSecretsInput { words: text("1 2 3 4 5 6 7 8 9"), ..none() }, ErrorCode::Validation),
+        (SearchSecretsInput { tag: text(&"t".repeat(513)), ..none() }, ErrorCode::Validation),
+        (SearchSecretsInput { max_results: Some(0), ..none() }, ErrorCode::Validation),
+        (SearchSecretsInput { sort_by: text("size"), ..none() }, ErrorCode::Validation),
+        (SearchSecretsInput { next_token: text("later"), ..none() }, ErrorCode::InvalidNextToken),
+    ] {
+        assert_eq!(world.read::<SearchSecrets>(input).await.err().map(|error| error.code), Some(expected));
+    }
+}

@@ -1,0 +1,6 @@
+//! Tests of the IAM operations.
+
+mod access_keys;
+mod certificates;
+mod explain;
+mod stubs;

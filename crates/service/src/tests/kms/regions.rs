@@ -1,0 +1,460 @@
+//! The keys of replicas: what becomes of one region's key is felt in that region alone.
+
+use super::*;
+
+const HOME: &str = "us-east-1";
+const ABROAD: &str = "eu-central-1";
+const FAR: &str = "us-west-2";
+
+/// A cluster that serves a third region too.
+fn world() -> World {
+    let mut world = World::new();
+    world.door.regions.push(region(FAR));
+    world
+}
+
+fn go(world: &mut World, to: &str) {
+    world.caller.region = region(to);
+}
+
+async fn key_in(world: &mut World, there: &str) -> KeyMetadata {
+    let before = std::mem::replace(&mut world.caller.region, region(there));
+    let key = new_key(world).await;
+    world.caller.region = before;
+    key
+}
+
+async fn replicate(world: &World, name: &str, to: &str, key: Option<&str>) -> Result<(), ApiError> {
+    let to = ReplicaRegionInput { region: text(to), kms_key_id: key.and_then(text) };
+    let input = ReplicateSecretToRegionsInput {
+        secret_id: text(name),
+        add_replica_regions: Some(vec![to]),
+        ..Default::default()
+    };
+    let answer = world.write::<ReplicateSecretToRegions>(input).await?;
+    assert!(answer.replication_status.iter().all(|there| there.status == "InSync"), "{:?}", answer.replication_status);
+    Ok(())
+}
+
+async fn promote(world: &World, name: &str) -> Result<(), ApiError> {
+    world.write::<StopReplicationToReplica>(StopReplicationToReplicaInput { secret_id: text(name) }).await.map(drop)
+}
+
+/// A secret under a key at home with three versions, and a replica under a key abroad.
+async fn replicated() -> (World, KeyMetadata, KeyMetadata) {
+    let mut world = world();
+    let (here, there) = (new_key(&world).await, key_in(&mut world, ABROAD).await);
+    under(&world, "s", &here.key_id).await.unwrap();
+    for version in ["v2", "v3"] {
+        world.put("s", &token(version), version, &[]).await.unwrap();
+    }
+    replicate(&world, "s", ABROAD, Some(&there.arn)).await.unwrap();
+    (world, here, there)
+}
+
+/// The results of reading all versions of `s` in a region, the oldest first.
+async fn reads(world: &mut World, at: &str) -> Vec<Option<ErrorCode>> {
+    let before = std::mem::replace(&mut world.caller.region, region(at));
+    let mut reads = Vec::new();
+    for version in ["first", "v2", "v3", "v4"] {
+        match world.get_version("s", Some(&token(version)), None).await {
+            Err(error) if error.code == ErrorCode::ResourceNotFound => {}
+            read => reads.push(code(read)),
+        }
+    }
+    world.caller.region = before;
+    reads
+}
+
+const SHUT: Option<ErrorCode> = Some(ErrorCode::DecryptionFailure);
+
+#[tokio::test]
+async fn a_disabled_key_stops_reads_in_its_region_only() {
+    let (mut world, here, there) = replicated().await;
+    world.put("s", &token("v4"), "v4", &[]).await.unwrap();
+    for at in [HOME, ABROAD] {
+        assert_eq!(reads(&mut world, at).await, [None; 4], "{at}");
+    }
+    disable(&world, &here.key_id).await.unwrap();
+    assert_eq!((reads(&mut world, HOME).await, reads(&mut world, ABROAD).await), (vec![SHUT; 4], vec![None; 4]));
+    enable(&world, &here.key_id).await.unwrap();
+    go(&mut world, ABROAD);
+    disable(&world, &there.key_id).await.unwrap();
+    assert_eq!((reads(&mut world, HOME).await, reads(&mut world, ABROAD).await), (vec![None; 4], vec![SHUT; 4]));
+    // Listings name the key that opens a version in the region of the request.
+    assert_eq!(keys_of_versions(&world, "s").await, vec![vec![there.arn.clone()]; 4]);
+    assert_eq!(world.describe("s").await.unwrap().kms_key_id, Some(there.arn));
+    go(&mut world, HOME);
+    assert_eq!(keys_of_versions(&world, "s").await, vec![vec![here.arn]; 4]);
+}
+
+#[tokio::test]
+async fn a_secret_that_is_made_with_replicas_has_wraps_for_all_of_them() {
+    let mut world = world();
+    let (here, there, far) = (new_key(&world).await, key_in(&mut world, ABROAD).await, key_in(&mut world, FAR).await);
+    let to = |at: &str, key: &KeyMetadata| ReplicaRegionInput { region: text(at), kms_key_id: text(&key.arn) };
+    let input = CreateSecretInput {
+        name: text("s"),
+        client_request_token: text(&token("first")),
+        secret_string: crate::tests::support::world::bytes("one"),
+        kms_key_id: text(&here.key_id),
+        add_replica_regions: Some(vec![to(ABROAD, &there), to(FAR, &far)]),
+        ..Default::default()
+    };
+    world.write::<CreateSecret>(input).await.unwrap();
+    disable(&world, &here.key_id).await.unwrap();
+    go(&mut world, FAR);
+    disable(&world, &far.key_id).await.unwrap();
+    assert_eq!(code(value(&world, "s").await), SHUT);
+    go(&mut world, ABROAD);
+    assert_eq!(value(&world, "s").await.unwrap(), "one");
+}
+
+#[tokio::test]
+async fn a_promoted_replica_goes_by_its_own_key_alone() {
+    let (mut world, here, there) = replicated().await;
+    go(&mut world, ABROAD);
+    promote(&world, "s").await.unwrap();
+    assert_eq!(keys_of_versions(&world, "s").await, vec![vec![there.arn]; 3]);
+    go(&mut world, HOME);
+    disable(&world, &here.key_id).await.unwrap();
+    assert_eq!((reads(&mut world, HOME).await, reads(&mut world, ABROAD).await), (vec![SHUT; 3], vec![None; 3]));
+    go(&mut world, ABROAD);
+    disable(&world, &there.key_id).await.unwrap();
+    assert_eq!(reads(&mut world, ABROAD).await, [SHUT; 3]);
+    enable(&world, &there.key_id).await.unwrap();
+    world.put("s", &token("v4"), "own", &[]).await.unwrap();
+    assert_eq!(value(&world, "s").await.unwrap(), "own");
+}
+
+#[tokio::test]
+async fn another_key_for_the_primary_leaves_the_wraps_of_replicas_alone() {
+    let (mut world, here, there) = replicated().await;
+    let other = new_key(&world).await;
+    move_to(&world, "s", &other.key_id).await.unwrap();
+    disable(&world, &here.key_id).await.unwrap();
+    // The oldest version has no label, and so it stayed under the old key at home.
+    assert_eq!(reads(&mut world, HOME).await, [SHUT, None, None]);
+    assert_eq!(reads(&mut world, ABROAD).await, [None; 3]);
+    disable(&world, &other.key_id).await.unwrap();
+    assert_eq!(reads(&mut world, ABROAD).await, [None; 3]);
+    go(&mut world, ABROAD);
+    disable(&world, &there.key_id).await.unwrap();
+    assert_eq!(reads(&mut world, ABROAD).await, [SHUT; 3]);
+}
+
+#[tokio::test]
+async fn a_replica_whose_key_cannot_be_used_does_not_stop_writes_and_gets_its_wraps_later() {
+    let (mut world, here, there) = replicated().await;
+    go(&mut world, ABROAD);
+    disable(&world, &there.key_id).await.unwrap();
+    go(&mut world, HOME);
+    world.put("s", &token("v4"), "v4", &[]).await.unwrap();
+    assert_eq!(reads(&mut world, HOME).await, [None; 4]);
+    assert_eq!(reads(&mut world, ABROAD).await, [SHUT; 4]);
+    assert_eq!(work(&world).await, Turn::Nothing, "its key is disabled still");
+    go(&mut world, ABROAD);
+    enable(&world, &there.key_id).await.unwrap();
+    // Without a wrap of its own it opens by that of the primary, and while both keys may be used.
+    assert_eq!(reads(&mut world, ABROAD).await, [None; 4]);
+    go(&mut world, HOME);
+    disable(&world, &here.key_id).await.unwrap();
+    assert_eq!(reads(&mut world, ABROAD).await, [None, None, None, SHUT]);
+    assert_eq!(work(&world).await, Turn::Nothing, "the data key is not to be had");
+    enable(&world, &here.key_id).await.unwrap();
+    assert_eq!((work(&world).await, work(&world).await), (Turn::Step, Turn::Nothing));
+    disable(&world, &here.key_id).await.unwrap();
+    assert_eq!(reads(&mut world, ABROAD).await, [None; 4]);
+}
+
+#[tokio::test]
+async fn a_promotion_takes_along_what_can_be_had() {
+    let (mut world, here, there) = replicated().await;
+    go(&mut world, ABROAD);
+    disable(&world, &there.key_id).await.unwrap();
+    go(&mut world, HOME);
+    world.put("s", &token("v4"), "v4", &[]).await.unwrap();
+    go(&mut world, ABROAD);
+    enable(&world, &there.key_id).await.unwrap();
+    promote(&world, "s").await.unwrap();
+    go(&mut world, HOME);
+    disable(&world, &here.key_id).await.unwrap();
+    assert_eq!(reads(&mut world, ABROAD).await, [None; 4]);
+
+    // A version that cannot be wrapped now would stay under the key of the primary for ever.
+    let (mut world, here, there) = replicated().await;
+    go(&mut world, ABROAD);
+    disable(&world, &there.key_id).await.unwrap();
+    go(&mut world, HOME);
+    world.put("s", &token("v4"), "v4", &[]).await.unwrap();
+    go(&mut world, ABROAD);
+    assert_eq!(code(promote(&world, "s").await), Some(ErrorCode::InvalidRequest));
+    enable(&world, &there.key_id).await.unwrap();
+    promote(&world, "s").await.unwrap();
+    go(&mut world, HOME);
+    disable(&world, &here.key_id).await.unwrap();
+    assert_eq!(reads(&mut world, ABROAD).await, [None; 4]);
+}
+
+/// Or its own key could be disabled, and the value be read all the same, through a replica of its own.
+#[tokio::test]
+async fn a_promoted_replica_needs_no_key_of_its_primary() {
+    let (mut world, here, there) = replicated().await;
+    go(&mut world, ABROAD);
+    disable(&world, &there.key_id).await.unwrap();
+    go(&mut world, HOME);
+    world.put("s", &token("v4"), "v4", &[]).await.unwrap();
+    disable(&world, &here.key_id).await.unwrap();
+    go(&mut world, ABROAD);
+    enable(&world, &there.key_id).await.unwrap();
+    let refused = promote(&world, "s").await.unwrap_err();
+    assert_eq!(refused.code, ErrorCode::InvalidRequest);
+    assert!(refused.message.contains("key of the primary secret"), "{}", refused.message);
+    assert_eq!(reads(&mut world, ABROAD).await, [None, None, None, SHUT]);
+
+    // Once the version has lost its labels, it is left behind.
+    go(&mut world, HOME);
+    let other = new_key(&world).await;
+    for version in ["v5", "v6"] {
+        let update = UpdateSecretInput {
+            secret_id: text("s"),
+            client_request_token: text(&token(version)),
+            kms_key_id: text(&other.key_id),
+            secret_string: crate::tests::support::world::bytes(version),
+            ..Default::default()
+        };
+        world.write::<UpdateSecret>(update).await.unwrap();
+    }
+    go(&mut world, ABROAD);
+    promote(&world, "s").await.unwrap();
+    assert_eq!(keys_of_versions(&world, "s").await, vec![vec![there.arn]; 5]);
+    assert_eq!(reads(&mut world, ABROAD).await, [None; 3]);
+    assert_eq!(value(&world, "s").await.unwrap(), "v6");
+}
+
+#[tokio::test]
+async fn a_replica_under_a_key_that_cannot_be_used_has_failed() {
+    let mut world = world();
+    let there = key_in(&mut world, ABROAD).await;
+    under(&world, "s", "").await.unwrap();
+    go(&mut world, ABROAD);
+    disable(&world, &there.key_id).await.unwrap();
+    go(&mut world, HOME);
+    let other = format!("arn:aws:kms:{ABROAD}:123456789012:key/00000000-0000-4000-8000-000000000000");
+    for key in [&there.arn, &other, &there.arn] {
+        let status = status_of_replica(&world, key).await;
+        assert_eq!((status.status, &status.kms_key_id), ("Failed", key));
+        go(&mut world, ABROAD);
+        assert_eq!(code(value(&world, "s").await), Some(ErrorCode::ResourceNotFound));
+        go(&mut world, HOME);
+    }
+    go(&mut world, ABROAD);
+    enable(&world, &there.key_id).await.unwrap();
+    go(&mut world, HOME);
+    assert_eq!(status_of_replica(&world, &there.arn).await.status, "InSync");
+}
+
+async fn status_of_replica(world: &World, key: &str) -> crate::secrets::messages::ReplicationStatusDescription {
+    let to = ReplicaRegionInput { region: text(ABROAD), kms_key_id: text(key) };
+    let input = ReplicateSecretToRegionsInput {
+        secret_id: text("s"),
+        add_replica_regions: Some(vec![to]),
+        ..Default::default()
+    };
+    let mut answer = world.write::<ReplicateSecretToRegions>(input).await.unwrap().replication_status;
+    assert_eq!(answer.len(), 1);
+    answer.remove(0)
+}
+
+/// All else of a replica is its primary's.
+#[tokio::test]
+async fn a_replica_gets_another_key_in_its_own_region() {
+    let (mut world, _, there) = replicated().await;
+    let other = key_in(&mut world, ABROAD).await;
+    go(&mut world, ABROAD);
+    let arn = world.describe("s").await.unwrap().arn;
+    let update = UpdateSecretInput { secret_id: text("s"), ..Default::default() };
+    let described = UpdateSecretInput {
+        client_request_token: text(&token("u")),
+        kms_key_id: text(&other.key_id),
+        description: text("x"),
+        ..update
+    };
+    assert_eq!(code(world.write::<UpdateSecret>(described).await), Some(ErrorCode::InvalidParameter));
+    move_to(&world, "s", &other.key_id).await.unwrap();
+    let shown = world.describe("s").await.unwrap();
+    assert_eq!((shown.arn, shown.kms_key_id), (arn, Some(other.key_id.clone())));
+    disable(&world, &there.key_id).await.unwrap();
+    assert_eq!(reads(&mut world, ABROAD).await[..3], [None; 3]);
+    disable(&world, &other.key_id).await.unwrap();
+    assert_eq!(reads(&mut world, ABROAD).await[..3], [SHUT; 3]);
+    assert_eq!(reads(&mut world, HOME).await[..3], [None; 3]);
+
+    // The region of the primary can name it too.
+    go(&mut world, HOME);
+    assert_eq!(status_of_replica(&world, &there.arn).await.kms_key_id, other.key_id, "it cannot be used");
+    go(&mut world, ABROAD);
+    enable(&world, &there.key_id).await.unwrap();
+    go(&mut world, HOME);
+    let shut = replicate(&world, "s", ABROAD, Some(&there.arn)).await;
+    assert_eq!(code(shut), Some(ErrorCode::DecryptionFailure), "nobody may read what is under its own key");
+    go(&mut world, ABROAD);
+    enable(&world, &other.key_id).await.unwrap();
+    go(&mut world, HOME);
+    assert_eq!(status_of_replica(&world, &there.arn).await.kms_key_id, there.arn);
+    assert_eq!(reads(&mut world, ABROAD).await[..3], [None; 3]);
+}
+
+#[tokio::test]
+async fn a_replica_does_not_give_up_what_it_alone_can_read() {
+    let (mut world, here, there) = replicated().await;
+    let other = key_in(&mut world, ABROAD).await;
+    disable(&world, &here.key_id).await.unwrap();
+    let refused = replicate(&world, "s", ABROAD, Some(&other.arn)).await;
+    assert_eq!(code(refused), Some(ErrorCode::DecryptionFailure));
+    go(&mut world, ABROAD);
+    assert_eq!(code(move_to(&world, "s", &other.key_id).await), Some(ErrorCode::DecryptionFailure));
+    assert_eq!(reads(&mut world, ABROAD).await[..3], [None; 3]);
+    go(&mut world, ABROAD);
+    disable(&world, &there.key_id).await.unwrap();
+    assert_eq!(reads(&mut world, ABROAD).await[..3], [SHUT; 3]);
+}
+
+#[tokio::test]
+async fn a_replica_whose_key_is_gone_gets_another_and_reads_on() {
+    let (mut world, _, there) = replicated().await;
+    let other = key_in(&mut world, ABROAD).await;
+    go(&mut world, ABROAD);
+    destroy(&world, &there).await;
+    assert_eq!(reads(&mut world, ABROAD).await, [SHUT; 3]);
+    move_to(&world, "s", &other.key_id).await.unwrap();
+    assert_eq!(reads(&mut world, ABROAD).await, [None; 3]);
+    disable(&world, &other.key_id).await.unwrap();
+    assert_eq!(reads(&mut world, ABROAD).await, [SHUT; 3]);
+}
+
+#[tokio::test]
+async fn what_nobody_can_open_any_more_holds_no_replica_under_its_key() {
+    let (mut world, here, _) = replicated().await;
+    let (home, other) = (new_key(&world).await, key_in(&mut world, ABROAD).await);
+    disable(&world, &here.key_id).await.unwrap();
+    let update = UpdateSecretInput {
+        secret_id: text("s"),
+        client_request_token: text(&token("v4")),
+        kms_key_id: text(&home.key_id),
+        secret_string: crate::tests::support::world::bytes("v4"),
+        ..Default::default()
+    };
+    world.write::<UpdateSecret>(update).await.unwrap();
+    destroy(&world, &here).await;
+    let far = key_in(&mut world, FAR).await;
+    replicate(&world, "s", FAR, Some(&far.arn)).await.unwrap();
+    let next = key_in(&mut world, FAR).await;
+    go(&mut world, FAR);
+    move_to(&world, "s", &next.key_id).await.unwrap();
+    assert_eq!(reads(&mut world, FAR).await, [SHUT, SHUT, SHUT, None]);
+    // But the first replica can read all of it still, and must not lose that.
+    go(&mut world, ABROAD);
+    assert_eq!(code(move_to(&world, "s", &other.key_id).await), SHUT);
+    assert_eq!(reads(&mut world, ABROAD).await, [None; 4]);
+}
+
+#[tokio::test]
+async fn the_new_key_of_a_replica_shuts_what_had_no_wrap_when_it_came() {
+    let (mut world, here, there) = replicated().await;
+    let (home, other) = (new_key(&world).await, key_in(&mut world, ABROAD).await);
+    move_to(&world, "s", &home.key_id).await.unwrap();
+    // The version without a label has stayed under it.
+    disable(&world, &here.key_id).await.unwrap();
+    go(&mut world, ABROAD);
+    move_to(&world, "s", &other.key_id).await.unwrap();
+    assert_eq!(reads(&mut world, ABROAD).await, [SHUT, None, None]);
+    go(&mut world, HOME);
+    enable(&world, &here.key_id).await.unwrap();
+    assert_eq!((work(&world).await, work(&world).await), (Turn::Step, Turn::Nothing));
+    go(&mut world, ABROAD);
+    disable(&world, &there.key_id).await.unwrap();
+    assert_eq!(reads(&mut world, ABROAD).await, [None; 3]);
+    disable(&world, &other.key_id).await.unwrap();
+    assert_eq!(reads(&mut world, ABROAD).await, [SHUT; 3]);
+}
+
+#[tokio::test]
+async fn a_replica_keeps_its_key_when_its_primary_is_damaged() {
+    let (mut world, ..) = replicated().await;
+    let other = key_in(&mut world, ABROAD).await;
+    let damaged = |value: state::SealedValue| state::SealedValue { wrapped_key: (*b"damaged").into(), ..value };
+    world.cluster.lock().rewrite(|record| match record {
+        state::Record::Version(version) => state::Record::Version(std::sync::Arc::new(state::Version {
+            value: version.value.clone().map(damaged),
+            ..version.as_ref().clone()
+        })),
+        other => other,
+    });
+    assert_eq!((reads(&mut world, HOME).await, reads(&mut world, ABROAD).await), (vec![SHUT; 3], vec![None; 3]));
+    assert_eq!(code(replicate(&world, "s", ABROAD, Some(&other.arn)).await), SHUT);
+    go(&mut world, ABROAD);
+    assert_eq!(code(move_to(&world, "s", &other.key_id).await), SHUT);
+    assert_eq!(reads(&mut world, ABROAD).await, [None; 3]);
+}
+
+#[tokio::test]
+async fn a_value_that_meets_a_new_replica_is_sealed_for_it_too() {
+    let (mut world, here, _) = replicated().await;
+    let target = world.state().secrets_from(state::SecretUid(0)).last().unwrap().arn.clone();
+    world.before_next_proposal(move |replication| {
+        let regions = vec![region(ABROAD)];
+        let command = state::RemoveRegionsFromReplication { target: target.clone(), regions };
+        replication.commit(state::Command::RemoveRegionsFromReplication(command)).unwrap();
+        let to = state::ReplicaRegion {
+            region: region(FAR),
+            kms_key_id: None,
+            key_alias: None,
+            wraps: None,
+            lacks_key: false,
+        };
+        let add = state::AddReplicas { regions: vec![to], force: None };
+        let command = state::ReplicateSecretToRegions { target, add };
+        replication.commit(state::Command::ReplicateSecretToRegions(command)).unwrap();
+    });
+    world.put("s", &token("v4"), "v4", &[]).await.unwrap();
+    disable(&world, &here.key_id).await.unwrap();
+    assert_eq!(reads(&mut world, FAR).await, [SHUT, SHUT, SHUT, None]);
+}
+
+#[tokio::test]
+async fn the_data_keys_of_replicas_are_wrapped_anew_after_a_rotation_of_their_key() {
+    let (mut world, here, there) = replicated().await;
+    let materials = |world: &World| {
+        let state = world.state();
+        let primary = state.secrets_from(state::SecretUid(0)).last().unwrap();
+        let replica = state.replicas_shown(primary).next().unwrap();
+        let material = |entry: &state::VersionEntry| state.used_wrap(replica, &entry.version).unwrap().by.material;
+        replica.versions.iter().map(material).collect::<Vec<_>>()
+    };
+    go(&mut world, ABROAD);
+    rotate(&world, &there.key_id).await.unwrap();
+    assert_eq!(materials(&world), [1, 1, 1]);
+    while work(&world).await == Turn::Step {}
+    assert_eq!(materials(&world), [2, 2, 2]);
+    go(&mut world, HOME);
+    disable(&world, &here.key_id).await.unwrap();
+    assert_eq!(reads(&mut world, ABROAD).await, [None; 3]);
+}
+
+#[tokio::test]
+async fn a_region_without_a_default_key_gets_one_with_its_first_replica() {
+    let mut world = world();
+    world.cluster.lock().rewrite(|record| match record {
+        state::Record::EncryptionKey(key) => state::Record::EncryptionKey(std::sync::Arc::new(state::EncryptionKey {
+            region: Some(region(HOME)),
+            ..key.as_ref().clone()
+        })),
+        other => other,
+    });
+    under(&world, "s", "").await.unwrap();
+    replicate(&world, "s", ABROAD, None).await.unwrap();
+    go(&mut world, ABROAD);
+    assert_eq!(metadata(&world, "alias/aws/secretsmanager").await.unwrap().key_manager, "AWS");
+    assert_eq!(value(&world, "s").await.unwrap(), "one");
+}

@@ -1,0 +1,465 @@
+//! The audit trail has a record of each request, and nothing secret leaves without one.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use api::audit::{LookupAttributeInput, LookupEventsInput, SearchEventsInput};
+use api::{Output, Value as Told, Writer};
+use audit::{
+    ActorKind, Attribute, Kind, Located, NodeTrail, Page, Record, Search, Ticket, Trail, TrailFuture, TrailOptions,
+    Unavailable, Value,
+};
+use types::{ApiError, ErrorCode, NodeId, Timestamp};
+
+use crate::cloudtrail::{LookupEvents, SearchEvents};
+use crate::kms::GenerateRandom;
+use crate::kms::messages::GenerateRandomInput;
+use crate::pipeline::authorize::Action;
+use crate::rotation::messages::RetryRotationInput;
+use crate::rotation::progress::RetryRotation;
+use crate::secrets::messages::{BatchGetSecretValueInput, GetRandomPasswordInput, RestoreSecretInput};
+use crate::secrets::{BatchGetSecretValue, GetRandomPassword, RestoreSecret};
+use crate::tests::support::principals::{People, USER_KEY};
+use crate::tests::support::world::{
+    ACCESS_KEY, ACCESS_KEY_SECRET, START, World, caller, operation, signed, text, token,
+};
+
+/// A trail that cannot write.
+struct Full {
+    /// Tells whether the trail knows it beforehand.
+    is_known: AtomicBool,
+}
+
+const REASON: &str = "the disk is full";
+
+impl Trail for Full {
+    fn ready(&self) -> Result<(), Unavailable> {
+        if self.is_known.load(Ordering::Relaxed) { Err(Unavailable(REASON.to_owned())) } else { Ok(()) }
+    }
+
+    fn add(&self, _: Record) -> Ticket {
+        Ticket::ended(Err(Unavailable(REASON.to_owned())))
+    }
+
+    fn ends(&self) -> BTreeMap<NodeId, u64> {
+        BTreeMap::new()
+    }
+
+    fn each_after(&self, _: NodeId, after: u64, _: &mut dyn FnMut(&Located) -> bool) -> Result<u64, Unavailable> {
+        Ok(after)
+    }
+
+    fn find<'a>(&'a self, _: &'a Search) -> TrailFuture<'a, Page> {
+        Box::pin(async { Err(Unavailable(REASON.to_owned())) })
+    }
+}
+
+fn records(world: &World) -> Vec<Record> {
+    world.trail.records().into_iter().map(|located| located.record).collect()
+}
+
+fn last(world: &World) -> Record {
+    records(world).pop().unwrap()
+}
+
+fn shown(text: &str) -> Value {
+    Value::Text(text.to_owned())
+}
+
+#[tokio::test]
+async fn without_a_record_no_value_leaves_and_nothing_is_changed() {
+    let mut world = World::new();
+    world.create("db", Some("one")).await.unwrap();
+    let full = Arc::new(Full { is_known: AtomicBool::new(true) });
+    world.door.recording.trail = full.clone();
+    let is_told = |error: ApiError, code| {
+        assert_eq!(error.code, code, "{error}");
+        assert!(error.message.contains(REASON), "{error}");
+    };
+    is_told(world.get("db").await.unwrap_err(), ErrorCode::ServiceUnavailable);
+    let batch = BatchGetSecretValueInput { secret_id_list: Some(vec!["db".to_owned()]), ..Default::default() };
+    is_told(world.read::<BatchGetSecretValue>(batch).await.unwrap_err(), ErrorCode::ServiceUnavailable);
+    let password = world.read::<GetRandomPassword>(GetRandomPasswordInput::default()).await;
+    is_told(password.unwrap_err(), ErrorCode::ServiceUnavailable);
+    let random = GenerateRandomInput { number_of_bytes: Some(8), ..Default::default() };
+    is_told(world.read::<GenerateRandom>(random).await.unwrap_err(), ErrorCode::ServiceUnavailable);
+    assert!(world.describe("db").await.is_ok());
+
+    let before = world.cluster.lock().proposals;
+    is_told(world.put("db", &token("v2"), "two", &[]).await.unwrap_err(), ErrorCode::ServiceUnavailable);
+    assert_eq!(world.cluster.lock().proposals, before);
+    // A change that was made before the disk was full is not called unmade.
+    full.is_known.store(false, Ordering::Relaxed);
+    is_told(world.put("db", &token("v3"), "three", &[]).await.unwrap_err(), ErrorCode::OutcomeUnknown);
+    assert_eq!(world.cluster.lock().proposals, before + 1);
+}
+
+/// A trail whose process ends before it records the ends of requests.
+struct CutOff(NodeTrail);
+
+impl Trail for CutOff {
+    fn add(&self, _: Record) -> Ticket {
+        Ticket::ended(Ok(()))
+    }
+
+    fn has_beginnings(&self) -> bool {
+        self.0.has_beginnings()
+    }
+
+    fn begin(&self, beginning: &Record) -> Option<Ticket> {
+        self.0.begin(beginning)
+    }
+
+    fn ends(&self) -> BTreeMap<NodeId, u64> {
+        BTreeMap::new()
+    }
+
+    fn each_after(&self, _: NodeId, after: u64, _: &mut dyn FnMut(&Located) -> bool) -> Result<u64, Unavailable> {
+        Ok(after)
+    }
+
+    fn find<'a>(&'a self, search: &'a Search) -> TrailFuture<'a, Page> {
+        self.0.find(search)
+    }
+}
+
+/// The trail of the node on its disk.
+fn on_disk(dir: &Path, world: &World) -> NodeTrail {
+    let options = TrailOptions {
+        segment_bytes: 256 << 10,
+        log_bytes: 1 << 20,
+        archive_bytes: 1 << 20,
+        days: 90,
+        region: "us-east-1".to_owned(),
+        now: || START,
+    };
+    let trail = NodeTrail::open(dir.join("audit"), NodeId(1), world.barrier.clone(), options).unwrap();
+    trail.write_beginnings(|| true);
+    trail
+}
+
+#[tokio::test]
+async fn a_read_that_a_crash_cut_off_has_one_record_with_its_caller_and_its_secret() {
+    let (dir, mut people) = (tempfile::tempdir().unwrap(), People::new());
+    people.world.create("prod/db", Some("one")).await.unwrap();
+    people.allow("secretsmanager:GetSecretValue", "*");
+    people.world.door.recording.trail = Arc::new(CutOff(on_disk(dir.path(), &people.world)));
+    people.get("prod/db").await.unwrap();
+
+    let everything = Search {
+        account: Some(crate::tests::support::world::account()),
+        region: None,
+        attributes: Vec::new(),
+        from: Timestamp::ZERO,
+        until: Timestamp::from_millis(u64::MAX),
+        before: None,
+        limit: 50,
+    };
+    for start in 1..=3 {
+        // The one before lets go of its files first.
+        people.world.door.recording.trail = people.world.trail.clone();
+        let trail = Arc::new(on_disk(dir.path(), &people.world));
+        people.world.door.recording.trail = trail.clone();
+        people.world.door.recording.end_unfinished(&people.world.state());
+        if start == 2 {
+            people.get("prod/db").await.unwrap();
+        }
+        trail.flush().durable().await.unwrap();
+        let found = trail.find(&everything).await.unwrap().records;
+        let unknown: Vec<_> = found.iter().filter(|located| located.record.failure.is_some()).collect();
+        let [Located { record, .. }] = &unknown[..] else { panic!("start {start}: {found:?}") };
+        assert_eq!(found.len(), if start == 1 { 1 } else { 2 }, "{found:?}");
+        assert_eq!(record.failure.as_ref().unwrap().code, "OutcomeUnknown");
+        assert_eq!((record.actor.kind, record.actor.name.as_deref()), (ActorKind::User, Some("ann")));
+        assert_eq!(record.resources[0].name.as_deref(), Some("prod/db"));
+        assert!(record.resources[0].arn.contains(":secret:prod/db-"), "{record:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_record_says_who_has_read_which_version_of_what_and_why() {
+    let people = People::new();
+    people.world.create("prod/db", Some("one")).await.unwrap();
+    people.allow("secretsmanager:GetSecretValue", "*");
+    people.get("prod/db").await.unwrap();
+    let record = last(&people.world);
+    assert_eq!((record.action.as_str(), record.read_only), ("secretsmanager:GetSecretValue", true));
+    assert_eq!((record.actor.kind, record.actor.name.as_deref()), (ActorKind::User, Some("ann")));
+    assert_eq!(record.actor.access_key.as_deref(), Some(USER_KEY));
+    assert_eq!(record.parameters, [("secretId".to_owned(), shown("prod/db"))]);
+    assert!(record.failure.is_none() && record.response.is_empty());
+    assert_eq!(record.version_id, Some(token("first")));
+    let [resource] = &record.resources[..] else { panic!("{record:?}") };
+    assert_eq!(resource.name.as_deref(), Some("prod/db"));
+    assert!(resource.arn.contains(":secret:prod/db-") && resource.account == record.account);
+    let decision = record.decision.unwrap();
+    assert!(decision.is_allowed && decision.policy.as_deref() == Some("own"), "{decision:?}");
+
+    // Denied by name, and found by its ARN all the same.
+    people.allow_all(r#"{"Sid":"NoProd","Effect":"Deny","Action":"*","Resource":"*"}"#);
+    people.get("prod/db").await.unwrap_err();
+    let denied = last(&people.world);
+    assert_eq!(denied.failure.unwrap().code, "AccessDenied");
+    assert_eq!(denied.resources[0].arn, resource.arn);
+    let decision = denied.decision.unwrap();
+    assert_eq!((decision.is_allowed, decision.statement.as_deref()), (false, Some("NoProd")));
+}
+
+#[tokio::test]
+async fn a_change_is_recorded_with_what_it_made_and_without_the_value() {
+    let world = World::new();
+    let arn = world.create("db", Some("hunter2")).await.unwrap().arn;
+    let record = last(&world);
+    assert!(!record.read_only);
+    assert_eq!(record.response, [("arn".to_owned(), shown(arn.as_str()))]);
+    assert_eq!((record.resources[0].arn.as_str(), record.resources[0].name.as_deref()), (arn.as_str(), Some("db")));
+    assert!(record.parameters.contains(&("name".to_owned(), shown("db"))));
+    assert_eq!(record.actor.kind, ActorKind::Root);
+    assert!(!format!("{record:?}").contains("hunter2"));
+}
+
+#[tokio::test]
+async fn the_deletion_of_versions_has_events_of_its_own() {
+    let world = World::new();
+    world.create("db", Some("one")).await.unwrap();
+    // Only a deletion that begins or is cancelled is told of.
+    for _ in 0..2 {
+        world.delete("db", Some(7)).await.unwrap();
+    }
+    for _ in 0..2 {
+        world.write::<RestoreSecret>(RestoreSecretInput { secret_id: text("db") }).await.unwrap();
+    }
+    world.force_delete("db").await.unwrap();
+    let events: Vec<Record> = records(&world).into_iter().filter(|record| record.kind == Kind::Service).collect();
+    let names: Vec<&str> = events.iter().map(Record::name).collect();
+    assert_eq!(names, ["StartSecretVersionDelete", "CancelSecretVersionDelete", "EndSecretVersionDelete"]);
+    let versions = ("versionIds".to_owned(), Value::List(vec![shown(&token("first"))]));
+    assert!(events.iter().all(|event| event.details.contains(&versions)), "{events:?}");
+    assert!(events.iter().all(|event| event.resources[0].name.as_deref() == Some("db")), "{events:?}");
+}
+
+#[tokio::test]
+async fn each_secret_of_a_batch_is_found_by_itself() {
+    let world = World::new();
+    world.create("a", Some("one")).await.unwrap();
+    let ids = Some(vec!["a".to_owned(), "missing".to_owned()]);
+    world
+        .read::<BatchGetSecretValue>(BatchGetSecretValueInput { secret_id_list: ids, ..Default::default() })
+        .await
+        .unwrap();
+    let records = records(&world);
+    let [.., batch, read, missing] = &records[..] else { panic!("{records:?}") };
+    assert_eq!(batch.name(), "BatchGetSecretValue");
+    assert_eq!((read.name(), missing.name()), ("GetSecretValue", "GetSecretValue"));
+    assert_eq!((read.resources[0].name.as_deref(), read.version_id.clone()), (Some("a"), Some(token("first"))));
+    assert_eq!(missing.failure.as_ref().unwrap().code, "ResourceNotFoundException");
+    assert_eq!(batch.request_id, read.request_id);
+}
+
+#[tokio::test]
+async fn the_records_of_a_batch_have_the_decision_on_each_secret() {
+    let people = People::new();
+    for name in ["prod/db", "test/db"] {
+        people.world.create(name, Some("one")).await.unwrap();
+    }
+    people.allow_all(
+        r#"{"Sid":"Batch","Effect":"Allow","Action":"secretsmanager:BatchGetSecretValue","Resource":"*"},
+           {"Sid":"Prod","Effect":"Allow","Action":"secretsmanager:GetSecretValue",
+            "Resource":"arn:aws:secretsmanager:*:*:secret:prod/*"}"#,
+    );
+    let ids = Some(vec!["test/db".to_owned(), "prod/db".to_owned()]);
+    people
+        .read::<BatchGetSecretValue>(BatchGetSecretValueInput { secret_id_list: ids, ..Default::default() })
+        .await
+        .unwrap();
+    let records = records(&people.world);
+    let [.., batch, read, denied] = &records[..] else { panic!("{records:?}") };
+    let decision = |record: &Record| {
+        let decision = record.decision.clone().unwrap();
+        (decision.is_allowed, decision.statement)
+    };
+    assert_eq!(decision(batch), (true, text("Batch")));
+    assert_eq!((read.resources[0].name.as_deref(), decision(read)), (Some("prod/db"), (true, text("Prod"))));
+    assert_eq!((denied.resources[0].name.as_deref(), decision(denied)), (Some("test/db"), (false, None)));
+    assert!(denied.resources[0].arn.contains(":secret:test/db-"), "{denied:?}");
+}
+
+#[tokio::test]
+async fn a_request_that_is_not_read_is_recorded_by_its_operation() {
+    let mut world = World::new();
+    let error = ApiError::from(ErrorCode::Serialization);
+    world
+        .door
+        .refuse::<()>(operation::<RetryRotationInput>(), Action::RotateSecret, &world.caller, error)
+        .await
+        .unwrap_err();
+    // Its permission is that of RotateSecret.
+    assert_eq!(last(&world).action, "secretsmanager:RetryRotation");
+    world.caller = caller(signed(ACCESS_KEY, b"wrong"), "us-east-1");
+    world.write::<RetryRotation>(RetryRotationInput { secret_id: text("db") }).await.unwrap_err();
+    assert_eq!(last(&world).action, "secretsmanager:RetryRotation");
+}
+
+#[tokio::test]
+async fn who_has_proved_nothing_is_recorded_as_given_and_shown_to_the_owner_of_the_key() {
+    let mut world = World::new();
+    for (id, secret) in [(ACCESS_KEY, &b"wrong"[..]), ("AKIAOTHER", ACCESS_KEY_SECRET)] {
+        world.caller = caller(signed(id, secret), "us-east-1");
+        world.get("db").await.unwrap_err();
+        let record = last(&world);
+        assert_eq!((record.actor.kind, record.actor.access_key.as_deref()), (ActorKind::Unknown, Some(id)));
+        assert_eq!(record.account, Some(crate::tests::support::world::account()));
+        assert!(record.parameters.is_empty() && record.failure.is_some());
+    }
+}
+
+#[tokio::test]
+async fn records_are_found_by_the_attributes_of_cloudtrail() {
+    let people = People::new();
+    people.world.create("db", Some("one")).await.unwrap();
+    people.allow("secretsmanager:GetSecretValue", "*");
+    people.get("db").await.unwrap();
+    let arn = people.world.describe("db").await.unwrap().arn.as_str().to_owned();
+    let text = |value: &str| text(value).unwrap();
+    for (attribute, expected) in [
+        (Attribute::EventName(text("GetSecretValue")), 1),
+        (Attribute::ReadOnly(false), 1),
+        (Attribute::Username(text("ann")), 1),
+        (Attribute::Username(text("root")), 2),
+        (Attribute::ResourceName(text("db")), 3),
+        (Attribute::ResourceName(arn), 3),
+        (Attribute::ResourceType(text("AWS::SecretsManager::Secret")), 3),
+        (Attribute::EventSource(text("kms.amazonaws.com")), 0),
+        (Attribute::AccessKeyId(text(USER_KEY)), 1),
+    ] {
+        let search = Search {
+            account: Some(crate::tests::support::world::account()),
+            region: Some(text("us-east-1")),
+            attributes: vec![attribute.clone()],
+            from: Timestamp::ZERO,
+            until: Timestamp::from_millis(u64::MAX),
+            before: None,
+            limit: 50,
+        };
+        assert_eq!(people.world.trail.find(&search).await.unwrap().records.len(), expected, "{attribute:?}");
+    }
+}
+
+/// Looks up events as the user.
+async fn look_up(people: &People, change: impl FnOnce(&mut LookupEventsInput)) -> Result<Answer, ApiError> {
+    let mut input = LookupEventsInput::default();
+    change(&mut input);
+    people.read::<LookupEvents>(input).await.map(|events| answer(&events))
+}
+
+/// Ids of events, and the token of the next page.
+type Answer = (Vec<String>, Option<String>);
+
+fn answer(events: &dyn Output) -> Answer {
+    #[derive(Default)]
+    struct Reader(Answer);
+
+    impl Writer for Reader {
+        fn is_aws(&self) -> bool {
+            true
+        }
+
+        fn member(&mut self, name: &'static str, value: Told<'_>) {
+            match (name, value) {
+                ("EventId", Told::Text(id)) => self.0.0.push(id.to_owned()),
+                ("NextToken", Told::Text(token)) => self.0.1 = Some(token.to_owned()),
+                ("Events", Told::List(events)) => events.each(&mut |event| match event {
+                    Told::Object(event) => event.members(self),
+                    _ => panic!("an event is a structure"),
+                }),
+                _ => {}
+            }
+        }
+    }
+
+    let mut reader = Reader::default();
+    events.members(&mut reader);
+    reader.0
+}
+
+fn by(key: &str, value: &str) -> Option<Vec<LookupAttributeInput>> {
+    Some(vec![LookupAttributeInput { attribute_key: text(key), attribute_value: text(value) }])
+}
+
+#[tokio::test]
+async fn pages_of_events_stay_in_place_while_new_ones_are_written() {
+    let people = People::new();
+    people.allow_all(r#"{"Effect":"Allow","Action":"*","Resource":"*"}"#);
+    for _ in 0..120 {
+        people.get("missing").await.unwrap_err();
+    }
+    let reads = || by("EventName", "GetSecretValue");
+    let (mut found, mut pages, mut next) = (Vec::new(), Vec::new(), None);
+    loop {
+        let (ids, token) = look_up(&people, |input| {
+            input.lookup_attributes = reads();
+            input.next_token = next;
+        })
+        .await
+        .unwrap();
+        pages.push(ids.len());
+        found.extend(ids);
+        people.get("missing").await.unwrap_err();
+        next = token;
+        if next.is_none() {
+            break;
+        }
+    }
+    assert_eq!(pages, [50, 50, 20]);
+    assert!(found.is_sorted_by(|newer, older| newer > older), "{found:?}");
+}
+
+#[tokio::test]
+async fn a_lookup_is_refused_in_the_words_of_cloudtrail() {
+    let people = People::new();
+    people.allow_all(r#"{"Effect":"Allow","Action":"*","Resource":"*"}"#);
+    for _ in 0..2 {
+        people.get("missing").await.unwrap_err();
+    }
+    let refusal = async |change: fn(&mut LookupEventsInput)| look_up(&people, change).await.unwrap_err().code;
+    let two = |input: &mut LookupEventsInput| {
+        input.lookup_attributes =
+            by("EventName", "a").into_iter().chain(by("Username", "b")).flatten().collect::<Vec<_>>().into();
+    };
+    assert_eq!(refusal(two).await, ErrorCode::InvalidLookupAttributes);
+    assert_eq!(refusal(|input| input.lookup_attributes = by("Color", "red")).await, ErrorCode::InvalidLookupAttributes);
+    assert_eq!(refusal(|input| input.max_results = Some(51)).await, ErrorCode::InvalidMaxResults);
+    assert_eq!(refusal(|input| input.max_results = Some(0)).await, ErrorCode::InvalidMaxResults);
+    assert_eq!(refusal(|input| input.event_category = text("data")).await, ErrorCode::InvalidEventCategory);
+    let backwards = |input: &mut LookupEventsInput| {
+        (input.start_time, input.end_time) = (Some(Timestamp::from_millis(2_000)), Some(Timestamp::from_millis(1_000)));
+    };
+    assert_eq!(refusal(backwards).await, ErrorCode::InvalidTimeRange);
+
+    let (_, token) = look_up(&people, |input| input.max_results = Some(1)).await.unwrap();
+    let other = look_up(&people, |input| {
+        input.next_token = token;
+        input.lookup_attributes = by("Username", "ann");
+    });
+    assert_eq!(other.await.unwrap_err().code, ErrorCode::InvalidNextToken);
+    let insights = look_up(&people, |input| input.event_category = text("insight")).await.unwrap();
+    assert_eq!(insights, (Vec::new(), None));
+
+    people.allow_all(r#"{"Effect":"Allow","Action":"secretsmanager:*","Resource":"*"}"#);
+    assert_eq!(look_up(&people, |_| ()).await.unwrap_err().code, ErrorCode::AccessDenied);
+}
+
+#[tokio::test]
+async fn only_operators_find_the_events_of_all_accounts() {
+    let people = People::new();
+    people.allow("cloudtrail:*", "*");
+    let search = |all_accounts| SearchEventsInput { all_accounts: Some(all_accounts), ..Default::default() };
+    assert!(people.read::<SearchEvents>(search(false)).await.is_ok());
+    assert_eq!(people.read::<SearchEvents>(search(true)).await.err().unwrap().code, ErrorCode::AccessDenied);
+    people.allow_all(r#"{"Effect":"Allow","Action":["cloudtrail:*","conclave:DescribeEvents"],"Resource":"*"}"#);
+    assert!(people.read::<SearchEvents>(search(true)).await.is_ok());
+    let errors = SearchEventsInput { error_code: text("AccessDenied"), ..Default::default() };
+    assert_eq!(answer(&people.read::<SearchEvents>(errors).await.ok().unwrap()).0.len(), 1);
+}

@@ -1,0 +1,172 @@
+//! Builds a request of any operation, in any size, from the table of its message.
+
+use std::collections::BTreeMap;
+
+use api::{Field, Input, Kind, Message, Presence, Slot};
+use types::{Plaintext, Timestamp, limits};
+
+use super::samples::{Fields, Samples};
+use crate::tests::support::world::START;
+
+/// The sample of a field that a request must not have.
+const ABSENT: &str = "-";
+
+/// The fields of a request, by paths such as `Tags.Key`.
+#[derive(Clone, Debug)]
+pub(crate) struct Shape(pub(crate) BTreeMap<String, Part>);
+
+/// One field of a [`Shape`].
+#[derive(Clone, Debug)]
+pub(crate) struct Part {
+    sample: String,
+    is_list: bool,
+    is_number: bool,
+    pub(crate) is_present: bool,
+    /// Entries of a list.
+    entries: usize,
+    /// Repetitions of the repeatable part of a text, or the amount that is added to a number.
+    growth: usize,
+}
+
+/// A direction in which a field can grow.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Dimension {
+    Entries,
+    Growth,
+}
+
+impl Part {
+    pub(crate) fn is_optional(&self) -> bool {
+        !self.is_present && self.sample != ABSENT
+    }
+
+    /// Returns the size in one dimension; `None` if the field cannot grow in it.
+    pub(crate) fn size(&mut self, dimension: Dimension) -> Option<&mut usize> {
+        match dimension {
+            _ if !self.is_present => None,
+            Dimension::Entries => self.is_list.then_some(&mut self.entries),
+            Dimension::Growth => (self.is_number || self.sample.contains('«')).then_some(&mut self.growth),
+        }
+    }
+
+    fn number(&self) -> i64 {
+        self.sample.parse::<i64>().unwrap_or(1) + i64::try_from(self.growth).unwrap()
+    }
+}
+
+impl Shape {
+    /// Returns the smallest request: the required fields, and those that `own` sets.
+    pub(crate) fn smallest(message: &Message, own: &Fields, samples: &Samples) -> Self {
+        let mut shape = Self(BTreeMap::new());
+        shape.add(message, "", own, samples);
+        shape
+    }
+
+    fn add(&mut self, message: &Message, prefix: &str, own: &Fields, samples: &Samples) {
+        for field in message.fields {
+            let path = format!("{prefix}{}", field.name);
+            let sample = own.get(&path).map(String::as_str).or_else(|| samples.default_of(&path));
+            let sample = sample.or_else(|| samples.default_of(field.name)).unwrap_or(match field.kind {
+                Kind::Text | Kind::Blob => "a%«a»",
+                Kind::Message if field.wrapped().is_some() => "a%«a»",
+                Kind::Enumeration(names) => names.last().unwrap(),
+                _ => "1",
+            });
+            let is_required = field.presence != Presence::Explicit
+                && field.number != 0
+                && field.kind != Kind::Flag
+                && (!field.is_list || !prefix.is_empty());
+            let part = Part {
+                sample: sample.to_owned(),
+                is_list: field.is_list || field.wrapped().is_some(),
+                is_number: matches!(field.kind, Kind::Whole | Kind::Whole32),
+                is_present: sample != ABSENT && (is_required || own.contains_key(&path)),
+                entries: 1,
+                growth: 0,
+            };
+            self.0.insert(path.clone(), part);
+            if let Some(inner) = field.message {
+                self.add(inner, &format!("{path}."), own, samples);
+            }
+        }
+    }
+
+    /// Fills an input. Returns false if the APIs would reject the request for its bytes or entries.
+    pub(crate) fn fill(&self, message: &Message, input: &mut dyn Input, samples: &Samples) -> bool {
+        let mut filler = Filler { shape: self, samples, bytes: 0, entries: 0, most_entries: message.most_entries() };
+        filler.structure(message, "", 0, input).is_some()
+    }
+}
+
+struct Filler<'a> {
+    shape: &'a Shape,
+    samples: &'a Samples,
+    bytes: usize,
+    entries: usize,
+    most_entries: usize,
+}
+
+impl Filler<'_> {
+    fn structure(&mut self, message: &Message, prefix: &str, index: usize, input: &mut dyn Input) -> Option<()> {
+        for (place, field) in message.fields.iter().enumerate() {
+            let path = format!("{prefix}{}", field.name);
+            if self.shape.0[&path].is_present {
+                self.field(field, &path, index, input.slot(place).unwrap())?;
+            }
+        }
+        Some(())
+    }
+
+    fn field(&mut self, field: &Field, path: &str, index: usize, slot: Slot<'_>) -> Option<()> {
+        let shape = self.shape;
+        let (part, prefix) = (&shape.0[path], format!("{path}."));
+        self.entries += if part.is_list { part.entries } else { 0 };
+        if self.entries > self.most_entries {
+            return None;
+        }
+        let entries = 0..part.entries;
+        match slot {
+            Slot::Text(text) => *text = Some(self.text(part, index)?),
+            Slot::Secret(secret) => *secret = Some(Plaintext::new(self.bytes(part, index)?)),
+            Slot::Blob(bytes) => *bytes = Some(self.bytes(part, index)?),
+            Slot::Flag(flag) => *flag = Some(part.sample != "false"),
+            Slot::Whole(whole) => *whole = Some(part.number()),
+            Slot::Number(number) => *number = Some(1.0),
+            Slot::Numbers(numbers) => {
+                *numbers = Some((1..).map(|number: u32| number.into()).take(part.entries).collect())
+            }
+            Slot::Moment(moment) => {
+                *moment = Some(Timestamp::from_millis(START.as_millis().saturating_add_signed(part.number() * 1_000)));
+            }
+            Slot::Texts(texts) => *texts = Some(entries.map(|index| self.text(part, index)).collect::<Option<_>>()?),
+            Slot::Map(map) => {
+                // The key and the value are the last fields below a map.
+                let mut inner =
+                    shape.0.iter().filter(|(path, _)| path.starts_with(&prefix)).map(|(_, part)| part).rev();
+                let (value, key) = (inner.next().unwrap(), inner.next().unwrap());
+                let pairs = entries.map(|index| Some((self.text(key, index)?, self.text(value, index)?)));
+                *map = Some(pairs.collect::<Option<_>>()?);
+            }
+            Slot::One(one) => self.structure(field.message.unwrap(), &prefix, index, one.fill())?,
+            Slot::Many(many) => {
+                for index in entries {
+                    self.structure(field.message.unwrap(), &prefix, index, many.push())?;
+                }
+            }
+        }
+        Some(())
+    }
+
+    fn text(&mut self, part: &Part, index: usize) -> Option<String> {
+        self.bytes(part, index).map(|bytes| String::from_utf8(bytes).unwrap())
+    }
+
+    fn bytes(&mut self, part: &Part, index: usize) -> Option<Vec<u8>> {
+        let sample = part.sample.replace('%', &index.to_string());
+        let (start, rest) = sample.split_once('«').unwrap_or((&sample, "»"));
+        let (repeated, end) = rest.split_once('»').unwrap();
+        let [start, repeated, end] = [start, repeated, end].map(|text| self.samples.resolve(text));
+        self.bytes += start.len() + repeated.len() * part.growth + end.len();
+        (self.bytes <= limits::REQUEST_BODY_BYTES).then(|| [start, repeated.repeat(part.growth), end].concat())
+    }
+}

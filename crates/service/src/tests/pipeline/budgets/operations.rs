@@ -1,0 +1,278 @@
+//! Every operation, at the largest input that it accepts, finishes within its step budget or is rejected.
+//!
+//! The operations come from the table of use cases, so a new one is covered without a change here. Each starts from a
+//! small valid request. Optional fields are added, and then lists, texts and numbers grow until the operation rejects
+//! the request or the request exceeds the limits of the APIs. That search runs with a small budget to be quick, and the
+//! largest request then runs with the real one. Every attempt runs on the same state. A request must
+//!
+//! * not succeed after it has spent the real budget;
+//! * yield to other requests at least every [`LONGEST_TURN`] steps.
+//!
+//! Only work that is charged to the budget is visible here.
+
+use std::any::Any;
+use std::collections::BTreeMap;
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use api::{Input, OPERATIONS, Operation, RequestInput};
+use audit::MemoryTrail;
+use futures_util::future::LocalBoxFuture;
+use state::State;
+use types::{ApiError, ErrorCode, Steps, limits};
+
+use super::inputs::{Dimension, Shape};
+use super::samples::Samples;
+use crate::operations::{UseCaseVisitor, visit_use_cases};
+use crate::pipeline::authorize::Effect;
+use crate::pipeline::budget::Work;
+use crate::pipeline::caller::Caller;
+use crate::pipeline::{Call, DynRead, DynWrite, Read, UseCase, Write};
+use crate::tests::support::principals::People;
+use crate::tests::support::world::{World, home};
+
+/// Steps that a request may take without yielding: about an eighth of a second.
+const LONGEST_TURN: u64 = 1 << 27;
+/// The budget of a request that only probes a limit on the input.
+const PROBE_STEPS: u64 = 2 * limits::DECISION_STEPS;
+
+/// Operations that do not go through the table of use cases, with the limit on their work.
+const OUTSIDE_THE_TABLE: [(&str, &str); 11] = [
+    ("AssumeRoleWithWebIdentity", "a body of UNPROVED_BODY_BYTES, and the limit on failed authentications"),
+    ("ChangePassword", "the pool of password hashes"),
+    ("CreateLoginProfile", "the pool of password hashes"),
+    ("UpdateLoginProfile", "the pool of password hashes"),
+    ("CreateRotator", "ROTATOR_REACH entries in each list"),
+    ("TestRotator", "the step timeout of the rotator"),
+    ("Subscribe", "the limits of SetSubscriptionAttributes, and the timeout of one name lookup"),
+    ("RecoverSecret", "the pool of backup searches"),
+    ("ShredStatus", "an input of fixed size"),
+    ("SealStatus", "an input of fixed size"),
+    ("Unseal", "a body of UNPROVED_BODY_BYTES"),
+];
+
+/// The progress of a request, from least to most.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Stage {
+    Rejected,
+    /// The request was valid and authorized, and its use case returned an error.
+    Reached,
+    Served,
+    /// The use case accepted the input, and worked on it until the budget was spent.
+    OutOfSteps,
+}
+
+/// A request that is ready to run.
+enum Prepared {
+    Read(Box<dyn DynRead>),
+    Write(Box<dyn DynWrite>),
+    /// Administration needs real nodes, so its input is only parsed.
+    Parsed(Result<(), ApiError>),
+}
+
+/// Turns an input into a request.
+struct Case {
+    input: fn() -> Box<dyn Input>,
+    prepare: fn(Box<dyn Any>) -> Prepared,
+}
+
+/// The cases by the places of their operations.
+#[derive(Default)]
+struct Cases(BTreeMap<usize, Case>);
+
+impl Cases {
+    fn add<I: RequestInput>(&mut self, prepare: fn(Box<dyn Any>) -> Prepared) {
+        self.0.insert(I::OPERATION, Case { input: || Box::new(I::default()), prepare });
+    }
+}
+
+impl UseCaseVisitor for Cases {
+    fn read<U: Read<Input: RequestInput>>(&mut self) {
+        self.add::<U::Input>(|input| Prepared::Read(Box::new(Call::<U>::new(*input.downcast().unwrap()))));
+    }
+
+    fn write<U: Write<Input: RequestInput>>(&mut self) {
+        self.add::<U::Input>(|input| Prepared::Write(Box::new(Call::<U>::new(*input.downcast().unwrap()))));
+    }
+
+    fn administer<U: UseCase<Input: RequestInput>>(&mut self) {
+        self.add::<U::Input>(|input| Prepared::Parsed(U::parse(*input.downcast().unwrap(), &home()).map(drop)));
+    }
+}
+
+struct Bench {
+    world: World,
+    /// A user, whose requests are charged for policy decisions, and root.
+    callers: [Caller; 2],
+    cases: Cases,
+    samples: Samples,
+    state: State,
+}
+
+impl Bench {
+    async fn new() -> Self {
+        let people = People::new();
+        people.allow("*", "*");
+        let People { world, ann, .. } = people;
+        let mut cases = Cases::default();
+        visit_use_cases(&mut cases);
+        let (callers, state) = ([ann, world.caller.arriving_now()], world.state());
+        let mut bench = Self { world, callers, cases, samples: Samples::load(), state };
+        for (label, operation, fields) in bench.samples.setup() {
+            let shape = Shape::smallest(operation.request, &fields, &bench.samples);
+            let mut request = bench.prepare(operation, &shape).unwrap();
+            let (_, result) = bench.run(operation, &mut request, &bench.callers[1], limits::REQUEST_STEPS).await;
+            result.unwrap_or_else(|error| panic!("setup of {label}: {error}"));
+            let output = match &request {
+                Prepared::Read(read) => read.output(),
+                Prepared::Write(write) => write.output(),
+                Prepared::Parsed(_) => None,
+            };
+            bench.samples.capture(&label, output.unwrap());
+        }
+        bench.state = bench.world.state();
+        bench
+    }
+
+    fn prepare(&self, operation: &Operation, shape: &Shape) -> Option<Prepared> {
+        let case = &self.cases.0[&operation.place];
+        let mut input = (case.input)();
+        shape.fill(operation.request, input.as_mut(), &self.samples).then(|| (case.prepare)(input))
+    }
+
+    /// Runs a request, and checks its use of the budget.
+    async fn run(
+        &self,
+        operation: &Operation,
+        request: &mut Prepared,
+        caller: &Caller,
+        steps: u64,
+    ) -> (Stage, Result<(), ApiError>) {
+        let (door, caller) = (&self.world.door, caller.arriving_now());
+        let mut record = door.open_record(crate::operations::action_of(operation), &caller);
+        let work = Arc::new(Work::new(Steps::new(steps), Instant::now() + Duration::from_hours(1)));
+        record.work = work.clone();
+        let mut running: LocalBoxFuture<'_, _> = match request {
+            Prepared::Read(read) => Box::pin(door.read_recorded(&caller, read.as_mut(), &mut record)),
+            Prepared::Write(write) => Box::pin(door.write_recorded(&caller, write.as_mut(), &mut record)),
+            Prepared::Parsed(parsed) => {
+                return (if parsed.is_ok() { Stage::Served } else { Stage::Rejected }, parsed.clone());
+            }
+        };
+        let result = poll_fn(|context| {
+            let before = work.steps.left();
+            let poll = running.as_mut().poll(context);
+            let turn = before - work.steps.left();
+            assert!(turn <= LONGEST_TURN, "{} took {turn} steps without yielding", operation.path);
+            poll
+        })
+        .await;
+        drop(running);
+        // A probe may spend its small budget on the last part of the work.
+        let is_within_budget = steps == PROBE_STEPS || !work.steps.are_spent();
+        assert!(result.is_err() || is_within_budget, "{} succeeded beyond its budget", operation.path);
+        let is_allowed = record.decision.as_ref().is_some_and(|decision| decision.effect == Effect::Allow);
+        let stage = match &result {
+            Ok(_) => Stage::Served,
+            Err(_) if is_allowed && work.steps.are_spent() => Stage::OutOfSteps,
+            Err(_) if is_allowed => Stage::Reached,
+            Err(_) => Stage::Rejected,
+        };
+        (stage, result.map(drop))
+    }
+
+    /// Runs a request on the state after the setup.
+    async fn attempt(
+        &self,
+        operation: &Operation,
+        shape: &Shape,
+        caller: &Caller,
+        steps: u64,
+    ) -> (Stage, Result<(), ApiError>) {
+        let Some(mut request) = self.prepare(operation, shape) else {
+            return (Stage::Rejected, Err(ErrorCode::RequestTooLarge.into()));
+        };
+        self.world.cluster.lock().rewind(self.state.clone());
+        self.run(operation, &mut request, caller, steps).await
+    }
+
+    /// Grows a request as far as it still gets to `stage`.
+    async fn largest(&self, operation: &Operation, mut shape: Shape, caller: &Caller, stage: Stage) -> Shape {
+        let is_accepted = async |shape: &Shape| self.attempt(operation, shape, caller, PROBE_STEPS).await.0 >= stage;
+        let paths: Vec<String> = shape.0.keys().cloned().collect();
+        // A field inside an absent structure is not part of the request.
+        let is_reachable =
+            |shape: &Shape, path: &str| path.match_indices('.').all(|(end, _)| shape.0[&path[..end]].is_present);
+        for path in &paths {
+            if shape.0[path].is_optional() && is_reachable(&shape, path) {
+                shape.0.get_mut(path).unwrap().is_present = true;
+                let is_present = is_accepted(&shape).await;
+                shape.0.get_mut(path).unwrap().is_present = is_present;
+            }
+        }
+        for dimension in [Dimension::Entries, Dimension::Growth] {
+            for path in &paths {
+                let size = shape.0.get_mut(path).unwrap().size(dimension).copied();
+                let Some(mut accepted) = size.filter(|_| is_reachable(&shape, path)) else { continue };
+                let resize = |shape: &mut Shape, size| *shape.0.get_mut(path).unwrap().size(dimension).unwrap() = size;
+                // Multiply until a size is rejected, then bisect. Large limits are found to within 2%.
+                let mut rejected = limits::REQUEST_BODY_BYTES + 1;
+                while rejected - accepted > 1 + accepted / 50 {
+                    let size = (8 * accepted + 1).min(accepted.midpoint(rejected));
+                    resize(&mut shape, size);
+                    *(if is_accepted(&shape).await { &mut accepted } else { &mut rejected }) = size;
+                }
+                resize(&mut shape, accepted);
+            }
+        }
+        shape
+    }
+}
+
+#[test]
+fn every_operation_is_covered_or_has_another_limit() {
+    let mut cases = Cases::default();
+    visit_use_cases(&mut cases);
+    for operation in OPERATIONS.iter().filter(|operation| !cases.0.contains_key(&operation.place)) {
+        let has_limit = OUTSIDE_THE_TABLE.iter().any(|(name, _)| *name == operation.name);
+        assert!(has_limit, "name the limit on the work of {} in OUTSIDE_THE_TABLE", operation.path);
+    }
+}
+
+#[tokio::test]
+async fn largest_inputs_stay_within_the_step_budget() {
+    let mut bench = Bench::new().await;
+    let (mut largest, mut unreached, mut unserved) = (BTreeMap::new(), Vec::new(), Vec::new());
+    for operation in bench.cases.0.keys().map(|place| &OPERATIONS[*place]).collect::<Vec<_>>() {
+        // Drops the records of the previous operation.
+        bench.world.door.recording.trail = Arc::new(MemoryTrail::default());
+        let shape = Shape::smallest(operation.request, &bench.samples.of(operation), &bench.samples);
+        let [user, root] = &bench.callers;
+        let caller = match bench.attempt(operation, &shape, user, limits::REQUEST_STEPS).await.1 {
+            Err(error) if error.code == ErrorCode::AccessDenied => root,
+            _ => user,
+        };
+        let (stage, result) = bench.attempt(operation, &shape, caller, limits::REQUEST_STEPS).await;
+        if let Err(error) = result {
+            let failures = if stage == Stage::Rejected { &mut unreached } else { &mut unserved };
+            failures.push(format!("{}: {error}", operation.path));
+        }
+        if stage > Stage::Rejected {
+            let shape = bench.largest(operation, shape, caller, stage).await;
+            let (stage, result) = bench.attempt(operation, &shape, caller, limits::REQUEST_STEPS).await;
+            assert!(stage > Stage::Rejected, "{} at its largest: {result:?}", operation.path);
+            largest.insert(operation.name, shape);
+        }
+    }
+    assert!(unreached.is_empty(), "add valid samples to samples.txt for these operations: {unreached:#?}");
+    assert!(unserved.len() <= bench.cases.0.len() / 10, "too many operations fail with their samples: {unserved:#?}");
+
+    // The search really finds the limits.
+    let mut size = |operation: &str, path: &str, dimension| {
+        *largest.get_mut(operation).unwrap().0.get_mut(path).unwrap().size(dimension).unwrap()
+    };
+    assert_eq!(size("ListSecrets", "Filters", Dimension::Entries), limits::FILTERS);
+    assert_eq!(size("ListSecrets", "Filters.Values", Dimension::Entries), limits::FILTER_VALUES);
+    assert!(size("PutSecretValue", "SecretString", Dimension::Growth) > limits::SECRET_VALUE_BYTES / 100 * 97);
+}

@@ -1,0 +1,112 @@
+//! A decision uses the current tags of a secret where policies look at them.
+
+use std::time::Duration;
+
+use state::{Command, CreateAlias, TagResource as Tagged};
+use types::{AliasName, ErrorCode, Tag};
+
+use crate::pipeline::consistency::RelaxedReads;
+use crate::secrets::messages::{BatchGetSecretValueInput, TagInput, TagResourceInput, UntagResourceInput};
+use crate::secrets::{BatchGetSecretValue, TagResource, UntagResource};
+use crate::tests::support::principals::{People, denied};
+use crate::tests::support::world::{home, text};
+
+const BLUE: &str = r#"{"Effect":"Allow","Action":"secretsmanager:*","Resource":"*",
+    "Condition":{"StringEquals":{"aws:ResourceTag/team":"${aws:PrincipalTag/team}"}}},
+    {"Effect":"Allow","Action":"conclave:StaleRead","Resource":"*"}"#;
+
+/// A secret of the blue team, whose member the user is.
+async fn of_the_blue_team() -> (People, impl Fn(&str) -> Command) {
+    let people = People::new();
+    people.world.create("db", Some("v")).await.unwrap();
+    let target = people.world.describe("db").await.unwrap().arn;
+    let tag = move |team: &str| {
+        let tags = vec![Tag { key: "team".into(), value: team.into() }];
+        Command::TagResource(Tagged { target: target.clone(), tags })
+    };
+    people.world.cluster.lock().commit(tag("blue")).unwrap();
+    people.allow_all(BLUE);
+    (people, tag)
+}
+
+#[tokio::test]
+async fn nothing_is_written_on_a_tag_that_is_gone() {
+    let (people, tag) = of_the_blue_team().await;
+    people.put_value("db", "second").await.unwrap();
+    let red = tag("red");
+    people.world.before_next_proposal(move |cluster| drop(cluster.commit(red).unwrap()));
+    assert!(denied(people.put_value("db", "third").await).is_some());
+    // A change of tags voids nothing for a caller whose policies do not ask for them.
+    people.allow("secretsmanager:*", "*");
+    let (proposals, blue) = (people.world.cluster.lock().proposals, tag("blue"));
+    people.world.before_next_proposal(move |cluster| drop(cluster.commit(blue).unwrap()));
+    people.put_value("db", "fourth").await.unwrap();
+    assert_eq!(people.world.cluster.lock().proposals, proposals + 1);
+}
+
+#[tokio::test]
+async fn a_stale_read_is_not_allowed_by_a_tag_that_is_gone() {
+    let (mut people, tag) = of_the_blue_team().await;
+    people.world.door.relaxed_reads = RelaxedReads { lease: false, stale_max_age: Some(Duration::from_secs(3_600)) };
+    people.ann.consistency = Some("stale; max-age=60".to_owned());
+    people.get("db").await.unwrap();
+    people.world.lag();
+    people.world.cluster.lock().commit(tag("red")).unwrap();
+    assert_eq!(people.get("db").await.unwrap_err().code, ErrorCode::AccessDenied);
+}
+
+#[tokio::test]
+async fn nor_does_it_pass_by_what_the_secret_itself_denies() {
+    let (mut people, tag) = of_the_blue_team().await;
+    let secret_id = people.world.describe("db").await.unwrap().arn;
+    people.allow_all(r#"{"Effect":"Allow","Action":["secretsmanager:*","conclave:*"],"Resource":"*"}"#);
+    let red = r#"{"Effect":"Deny","Principal":"*","Action":"secretsmanager:GetSecretValue","Resource":"*",
+        "Condition":{"StringEquals":{"aws:ResourceTag/team":"red"}}}"#;
+    people.secret_policy(secret_id.as_str(), red).await.unwrap();
+    people.world.door.relaxed_reads = RelaxedReads { lease: false, stale_max_age: Some(Duration::from_secs(3_600)) };
+    people.ann.consistency = Some("stale; max-age=60".to_owned());
+    people.get("db").await.unwrap();
+    people.world.lag();
+    people.world.cluster.lock().commit(tag("red")).unwrap();
+    assert_eq!(people.get("db").await.unwrap_err().code, ErrorCode::AccessDenied);
+    // Nor is a batch a way round it.
+    people.world.lag();
+    people.world.cluster.lock().commit(tag("blue")).unwrap();
+    let batch = || BatchGetSecretValueInput { secret_id_list: Some(vec!["db".to_owned()]), ..Default::default() };
+    assert_eq!(people.read::<BatchGetSecretValue>(batch()).await.unwrap().secret_values.len(), 1);
+    people.world.lag();
+    people.world.cluster.lock().commit(tag("red")).unwrap();
+    let refused = people.read::<BatchGetSecretValue>(batch()).await.unwrap().errors;
+    assert_eq!(refused[0].error.code, ErrorCode::AccessDenied);
+}
+
+/// The aliases of a key are asked for like its tags.
+#[tokio::test]
+async fn nothing_is_written_under_a_key_whose_new_alias_closes_it() {
+    let people = People::new();
+    let (key, _) = people.key(None).await;
+    people.secret_under("db", &key).await;
+    people.allow_all(
+        r#"{"Effect":"Allow","Action":"*","Resource":"*"},{"Effect":"Deny","Action":"kms:*","Resource":"*",
+        "Condition":{"ForAnyValue:StringEquals":{"kms:ResourceAliases":"alias/closed"}}}"#,
+    );
+    people.put_value("db", "second").await.unwrap();
+    let name = AliasName::parse("alias/closed").unwrap();
+    let named = Command::CreateAlias(CreateAlias { namespace: home(), name, key: key.parse().unwrap() });
+    people.world.before_next_proposal(move |cluster| drop(cluster.commit(named).unwrap()));
+    assert!(denied(people.put_value("db", "third").await).is_some());
+}
+
+#[tokio::test]
+async fn nobody_tags_a_secret_out_of_his_own_reach() {
+    let (people, _) = of_the_blue_team().await;
+    let tag = async |key: &str, value: &str| {
+        let tags = Some(vec![TagInput { key: text(key), value: text(value) }]);
+        people.write::<TagResource>(TagResourceInput { secret_id: text("db"), tags }).await
+    };
+    assert!(denied(tag("team", "red").await).is_some());
+    let untag = UntagResourceInput { secret_id: text("db"), tag_keys: Some(vec!["team".to_owned()]) };
+    assert!(denied(people.write::<UntagResource>(untag).await).is_some());
+    tag("stage", "red").await.unwrap();
+    people.get("db").await.unwrap();
+}

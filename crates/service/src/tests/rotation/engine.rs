@@ -1,0 +1,316 @@
+//! Rotations from their windows to their ends, under changing leaders and with failing steps.
+
+use std::time::Duration;
+
+use rotation::Step;
+use state::{RotationResult, RotationTask};
+use types::StagingLabel;
+
+use crate::rotation::RotationSettings;
+use crate::rotation::rotate_secret::RotateSecret;
+use crate::secrets::messages::RotateSecretInput;
+use crate::tests::support::rotation::{Act, Stage};
+use crate::tests::support::world::{text, token};
+
+const STEPS: [Step; 4] = [Step::CreateSecret, Step::SetSecret, Step::TestSecret, Step::FinishSecret];
+
+#[tokio::test(start_paused = true)]
+async fn a_secret_is_rotated_from_end_to_end() {
+    let stage = Stage::new().await;
+    for (round, start) in (2..).zip(["one", "two", "three"]) {
+        stage.rotate(start).await;
+        assert_eq!(stage.ended().await, RotationResult::Succeeded);
+        stage.agrees(round).await;
+        assert_eq!(stage.world.get("a").await.unwrap().version_id.as_str(), token(start));
+    }
+    // The last one is a login with AWSCURRENT.
+    assert_eq!(stage.rotator.steps()[..5], [&STEPS[..], &[Step::TestSecret]].concat());
+    stage.settle().await;
+    assert_eq!(stage.events.0.lock().unwrap()[..2], ["RotationStarted", "RotationSucceeded"]);
+    let description = stage.world.describe("a").await.unwrap().rotation.unwrap();
+    assert!(description.last_rotated_date.is_some());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_window_that_has_come_rotates_once() {
+    let stage = Stage::new().await;
+    stage.every(30).await;
+    stage.agrees(1).await;
+    stage.world.pass_days(29);
+    stage.settle().await;
+    assert_eq!(stage.job().unwrap().task, RotationTask::Test);
+    // Somewhere in the first quarter of the day that it is due.
+    stage.world.pass_days(2);
+    let job = stage.until(|job| job.task == RotationTask::Rotate && !job.is_under_way()).await;
+    assert!(job.until.is_some());
+    stage.agrees(2).await;
+    stage.settle().await;
+    stage.agrees(2).await;
+    stage.world.pass_days(31);
+    stage.until(|next| next.token != job.token && !next.is_under_way()).await;
+    stage.agrees(3).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_step_is_tried_again_and_then_by_the_next_window_with_the_same_value() {
+    let stage = Stage::new().await;
+    stage.every(30).await;
+    (0..4).for_each(|_| stage.rotator.then(Step::SetSecret, Act::Fail));
+    stage.world.pass_days(31);
+    let mut token = None;
+    for (failures, minutes) in [(1, 1), (2, 5), (3, 25)] {
+        let job = stage.until(|job| job.failures == failures).await;
+        assert_eq!((job.step, job.retry_at.is_some()), (Step::SetSecret, true));
+        token.get_or_insert(job.token);
+        stage.settle().await;
+        assert_eq!(stage.job().unwrap().failures, failures, "it was tried before its time");
+        stage.world.pass_minutes(minutes + 1);
+    }
+    let failed = stage.until(|job| !job.is_under_way()).await;
+    assert_eq!(failed.ended.unwrap().1, RotationResult::Failed);
+    assert_eq!(&*failed.last_failure.unwrap().reason, "told to fail");
+    // AWSCURRENT is as it was, and what was made waits.
+    assert_eq!(stage.value().await, b"v1");
+    let made = stage.world.get_version("a", None, Some("AWSPENDING")).await.unwrap().value;
+    stage.world.pass_days(1);
+    let again = stage.ends(RotationResult::Succeeded).await;
+    assert_eq!(Some(again.token), token);
+    assert_eq!(stage.value().await, made.plaintext().expose_secret());
+    stage.agrees(2).await;
+    let events = stage.events.0.lock().unwrap().clone();
+    assert!(events.contains(&"RotationFailed") && events.contains(&"TestRotationSucceeded"), "{events:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_database_with_the_new_password_does_not_wait_for_the_next_window() {
+    let stage = Stage::new().await;
+    stage.fail_at_test("one").await;
+    assert_ne!(stage.value().await, stage.password());
+    stage.settle().await;
+    assert!(!stage.job().unwrap().is_under_way(), "it was taken up before its time");
+    stage.world.pass_minutes(26);
+    stage.ends(RotationResult::Succeeded).await;
+    stage.agrees(2).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_whose_clock_is_ahead_begins_nothing_and_stops_nothing() {
+    let stage = Stage::new().await;
+    stage.every(30).await;
+    // The clocks of the nodes that could lead, and not those of the quorum.
+    stage.world.pass_days_here(31);
+    stage.settle().await;
+    assert_eq!(stage.job().unwrap().task, RotationTask::Test);
+    stage.agrees(1).await;
+
+    // A change that was stamped 400 days ahead counts as long past once the clock is right.
+    let stage = Stage::new().await;
+    stage.every(30).await;
+    stage.world.set_leader_ahead(400);
+    stage.world.put("a", &token("mine"), "mine", &[]).await.unwrap();
+    stage.rotator.set_password(&stage.arn(), b"mine");
+    stage.world.set_leader_ahead(0);
+    stage.world.pass_days(1);
+    stage.until(|job| job.task == RotationTask::Rotate && !job.is_under_way()).await;
+    stage.agrees(3).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rotator_that_hangs_is_left_after_its_time() {
+    let stage = Stage::new().await;
+    for act in [Act::HangBefore, Act::HangAfter] {
+        stage.rotator.then(Step::SetSecret, act);
+    }
+    stage.rotate("one").await;
+    for failures in [1, 2] {
+        let job = stage.until(|job| job.failures == failures).await;
+        assert_eq!(&*job.last_failure.unwrap().reason, "setSecret has not answered in 20s");
+        assert_eq!(stage.value().await, b"v1");
+        stage.world.pass_minutes(6);
+    }
+    assert_eq!(stage.ended().await, RotationResult::Succeeded);
+    stage.agrees(2).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rotator_that_crashes_has_failed_once() {
+    let stage = Stage::new().await;
+    stage.rotator.then(Step::TestSecret, Act::Crash);
+    stage.rotate("one").await;
+    let job = stage.until(|job| job.failures == 1).await;
+    assert_eq!(&*job.last_failure.unwrap().reason, "the rotator has crashed in testSecret");
+    stage.settle().await;
+    assert_eq!(stage.rotator.steps().len(), 3);
+    stage.world.pass_minutes(2);
+    assert_eq!(stage.ended().await, RotationResult::Succeeded);
+    stage.agrees(2).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_next_leader_goes_on_with_the_same_step_and_counts_no_failure() {
+    for step in STEPS {
+        for act in [Act::HangBefore, Act::HangAfter, Act::LoseLeadership] {
+            let stage = Stage::new().await;
+            stage.rotator.then(step, act);
+            stage.rotate("one").await;
+            if act != Act::LoseLeadership {
+                stage.until(|_| stage.rotator.steps().contains(&step)).await;
+                stage.settle().await;
+                assert_eq!(stage.job().unwrap().step, step);
+                *stage.leader.lock().unwrap() = (2, 2);
+            }
+            assert_eq!(stage.ended().await, RotationResult::Succeeded, "{step:?} {act:?}");
+            assert_eq!(stage.job().unwrap().last_failure, None, "{step:?} {act:?}");
+            stage.agrees(2).await;
+            let calls = stage.rotator.calls.lock().unwrap().clone();
+            assert!(calls.iter().all(|(_, version)| version.as_str() == token("one")), "{calls:?}");
+            // No step before it is done again.
+            let first = calls.iter().position(|(called, _)| *called == step).unwrap();
+            assert!(calls[first..].iter().all(|(called, _)| *called >= step || step == Step::FinishSecret));
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_step_that_changes_a_database_waits_until_the_former_leader_is_dead_there() {
+    let stage = Stage::new().await;
+    stage.rotator.then(Step::SetSecret, Act::HangBefore);
+    stage.rotate("one").await;
+    stage.until(|_| stage.rotator.steps().contains(&Step::SetSecret)).await;
+    *stage.leader.lock().unwrap() = (2, 2);
+    let since = tokio::time::Instant::now();
+    let is_repeated = || stage.rotator.steps().iter().filter(|step| **step == Step::SetSecret).count() == 2;
+    stage.until(|_| is_repeated()).await;
+    assert!(since.elapsed() >= rotators::FENCE, "{:?}", since.elapsed());
+    assert_eq!(stage.ended().await, RotationResult::Succeeded);
+    stage.agrees(2).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_late_statement_of_a_former_leader_is_mended() {
+    let stage = Stage::new().await;
+    stage.rotator.then(Step::FinishSecret, Act::LateStatement);
+    stage.rotate("one").await;
+    assert_eq!(stage.ended().await, RotationResult::Succeeded);
+    stage.agrees(2).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_test_tries_the_current_value_and_nothing_else() {
+    let stage = Stage::new().await;
+    let later = RotateSecretInput { rotate_immediately: Some(false), ..Stage::input("test") };
+    stage.world.write::<RotateSecret>(later).await.unwrap();
+    assert_eq!(stage.ended().await, RotationResult::Succeeded);
+    assert_eq!(stage.rotator.steps(), [Step::TestSecret]);
+    stage.agrees(1).await;
+
+    // The answer was lost, and the SDK asks again while the test is under way.
+    stage.rotator.then(Step::TestSecret, Act::HangBefore);
+    for _ in 0..2 {
+        let later = RotateSecretInput { rotate_immediately: Some(false), ..Stage::input("twice") };
+        stage.world.write::<RotateSecret>(later).await.unwrap();
+        stage.until(|job| job.token.as_str() == token("twice")).await;
+        stage.settle().await;
+    }
+    stage.until(|job| !job.is_under_way()).await;
+
+    stage.rotator.set_password(&stage.arn(), b"another");
+    let later = RotateSecretInput { rotate_immediately: Some(false), ..Stage::input("again") };
+    stage.world.write::<RotateSecret>(later).await.unwrap();
+    let failed = stage.until(|job| job.token.as_str() == token("again") && !job.is_under_way()).await;
+    assert_eq!(failed.ended.unwrap().1, RotationResult::Failed);
+    let secret = stage.secret("a");
+    assert_eq!((secret.versions.len(), secret.holder(&StagingLabel::Pending)), (1, None));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_storm_of_leaders_ends_each_rotation_exactly_once() {
+    const SECRETS: usize = 100;
+    let stage = Stage::with_settings(RotationSettings { at_once: 16, ..RotationSettings::default() }).await;
+    let names: Vec<String> = (0..SECRETS).map(|number| format!("s{number}")).collect();
+    for name in &names {
+        stage.world.create(name, Some("v1")).await.unwrap();
+        let input = RotateSecretInput { secret_id: text(name), ..Stage::input("storm") };
+        stage.world.write::<RotateSecret>(input).await.unwrap();
+    }
+    for term in 2..60 {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        *stage.leader.lock().unwrap() = (1 + term % 2, term);
+    }
+    tokio::time::sleep(Duration::from_secs(600)).await;
+    let state = stage.world.state();
+    for name in &names {
+        let secret = stage.secret(name);
+        let job = state.rotation_job(secret.uid).unwrap();
+        assert_eq!(job.ended.map(|(_, result)| result), Some(RotationResult::Succeeded), "{name}: {job:?}");
+        assert_eq!((secret.versions.len(), &job.last_failure), (2, &None), "{name}");
+        let value = stage.world.get(name).await.unwrap().value;
+        assert_eq!(value.plaintext().expose_secret(), stage.rotator.password(&secret.arn), "{name}");
+    }
+}
+
+/// One has changed its database, and a hundred others have been asked for, when the leader dies.
+#[tokio::test(start_paused = true)]
+async fn what_was_interrupted_does_not_wait_for_all_that_are_due() {
+    let stage = Stage::new().await;
+    let names: Vec<String> = (0..100).map(|number| format!("s{number}")).collect();
+    for name in &names {
+        stage.world.create(name, Some("v1")).await.unwrap();
+    }
+    let rotate = async |name: &str| {
+        let input = RotateSecretInput { secret_id: text(name), ..Stage::input("one") };
+        stage.world.write::<RotateSecret>(input).await.unwrap();
+    };
+    let (interrupted, others) = names.split_last().unwrap();
+    stage.rotator.then(Step::TestSecret, Act::HangBefore);
+    rotate(interrupted).await;
+    while !stage.rotator.steps().contains(&Step::TestSecret) {
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    for name in others {
+        rotate(name).await;
+    }
+    *stage.leader.lock().unwrap() = (2, 2);
+    let has_ended = |name: &String| {
+        let uid = stage.secret(name).uid;
+        stage.world.state().rotation_job(uid).is_some_and(|job| !job.is_under_way())
+    };
+    while !has_ended(interrupted) {
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    let before = others.iter().filter(|name| has_ended(name)).count();
+    assert!(before < 20, "{before} were done before it");
+}
+
+#[tokio::test(start_paused = true)]
+async fn without_further_tries_a_rotation_that_cannot_be_left_rests_all_the_same() {
+    let settings = RotationSettings { retry_after: Vec::new(), ..RotationSettings::default() };
+    let stage = Stage::with_settings(settings).await;
+    stage.rotator.then(Step::TestSecret, Act::Fail);
+    stage.rotate("one").await;
+    assert_eq!(stage.ended().await, RotationResult::Failed);
+    stage.settle().await;
+    assert!(!stage.job().unwrap().is_under_way());
+    stage.world.pass_minutes(26);
+    stage.ends(RotationResult::Succeeded).await;
+    stage.agrees(2).await;
+}
+
+/// AWSCURRENT has moved, and the last login hangs.
+#[tokio::test(start_paused = true)]
+async fn a_rotation_that_another_follows_at_its_very_end_has_succeeded() {
+    let stage = Stage::new().await;
+    stage.rotator.then(Step::FinishSecret, Act::HangAfter);
+    stage.rotate("one").await;
+    stage.until(|_| stage.rotator.steps().contains(&Step::FinishSecret)).await;
+    stage.settle().await;
+    let later = RotateSecretInput { rotate_immediately: Some(false), ..Stage::input("test") };
+    stage.world.write::<RotateSecret>(later).await.unwrap();
+    assert_eq!(stage.job().unwrap().token.as_str(), token("one"), "a test has put an end to more than a test");
+    stage.rotate("two").await;
+    assert_eq!(stage.ended().await, RotationResult::Succeeded);
+    stage.agrees(3).await;
+    stage.settle().await;
+    let both = ["RotationStarted", "RotationSucceeded", "RotationStarted", "RotationSucceeded"];
+    assert_eq!(stage.events.0.lock().unwrap()[..], both);
+}

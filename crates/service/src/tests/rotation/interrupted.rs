@@ -1,0 +1,372 @@
+//! Rotations that stopped halfway: what people do then, and how the database and the secret come to agree again.
+
+use std::time::Duration;
+
+use rotation::Step;
+use state::{RotationResult, RotationTask};
+use types::ErrorCode;
+
+use crate::rotation::messages::{DescribeRotationInput, RetryRotationInput, RollBackRotationInput};
+use crate::rotation::progress::{DescribeRotation, RetryRotation, RollBackRotation};
+use crate::rotation::rotate_secret::RotateSecret;
+use crate::secrets::RestoreSecret;
+use crate::secrets::messages::{RestoreSecretInput, RotateSecretInput, RotationRulesInput};
+use crate::tests::support::rotation::{Act, Stage, TIMEOUT};
+use crate::tests::support::world::{text, token};
+
+#[tokio::test(start_paused = true)]
+async fn what_a_rotation_has_left_does_not_undo_what_somebody_has_put_since() {
+    let stage = Stage::new().await;
+    stage.hang_at_test("one").await;
+    stage.cancel().await;
+    stage.world.put("a", &token("mine"), "mine", &[]).await.unwrap();
+    stage.rotator.set_password(&stage.arn(), b"mine");
+
+    let busy = stage.world.write::<RotateSecret>(Stage::input("two")).await.unwrap_err();
+    assert_eq!(busy.code, ErrorCode::InvalidRequest);
+    stage.ends(RotationResult::RolledBack).await;
+    stage.has(b"mine").await;
+    stage.rotate("two").await;
+    stage.ends(RotationResult::Succeeded).await;
+    assert_eq!(stage.world.get("a").await.unwrap().version_id.as_str(), token("two"));
+    assert_eq!(stage.value().await, stage.password());
+}
+
+#[tokio::test(start_paused = true)]
+async fn another_hand_ends_a_rotation_in_the_middle() {
+    let stage = Stage::new().await;
+    stage.rotator.then(Step::CreateSecret, Act::HangBefore);
+    stage.rotate("one").await;
+    stage.until(|_| !stage.rotator.steps().is_empty()).await;
+    stage.world.put("a", &token("mine"), "mine", &[]).await.unwrap();
+    assert_eq!(stage.ended().await, RotationResult::Superseded);
+    stage.rotator.set_password(&stage.arn(), b"mine");
+    stage.settle().await;
+    assert_eq!(stage.events.0.lock().unwrap()[..], ["RotationStarted", "RotationAbandoned"]);
+    stage.rotate("two").await;
+    assert_eq!(stage.ended().await, RotationResult::Succeeded);
+
+    stage.hang_at_test("three").await;
+    stage.cancel().await;
+    assert_eq!(stage.ended().await, RotationResult::Cancelled);
+    stage.settle().await;
+    let calls = stage.rotator.steps().len();
+    tokio::time::sleep(2 * TIMEOUT).await;
+    assert_eq!(stage.rotator.steps().len(), calls, "a rotation that was cancelled went on");
+
+    // The value that the rotation has set is not thrown away: the next request takes it up.
+    let taken_up = stage.world.write::<RotateSecret>(Stage::input("four")).await.unwrap();
+    assert_eq!(taken_up.version_id.unwrap().as_str(), token("three"));
+    assert_eq!(stage.ended().await, RotationResult::Succeeded);
+    assert_eq!(stage.world.get("a").await.unwrap().version_id.as_str(), token("three"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn people_see_why_a_rotation_is_stuck_and_can_go_on_or_back() {
+    let stage = Stage::new().await;
+    let nothing = stage.world.write::<RetryRotation>(RetryRotationInput { secret_id: text("a") }).await.unwrap_err();
+    assert_eq!(nothing.code, ErrorCode::InvalidRequest);
+    stage.fail_once("one").await;
+    let report = stage.world.read::<DescribeRotation>(DescribeRotationInput { secret_id: text("a") }).await.unwrap();
+    let progress = report.progress.unwrap();
+    assert_eq!((progress.task, progress.step, progress.done.len()), ("rotation", "testSecret", 2));
+    assert!(progress.retry_at.is_some() && progress.ended.is_none());
+    assert_eq!(progress.last_failure.unwrap().reason, "told to fail");
+    stage.retry().await;
+    assert_eq!(stage.ended().await, RotationResult::Succeeded);
+    stage.agrees(2).await;
+
+    // The database has the new password, and is to have the old one again.
+    let before = stage.value().await;
+    stage.fail_once("two").await;
+    assert_ne!(stage.password(), before);
+    stage.roll_back().await;
+    assert_eq!(stage.ended().await, RotationResult::RolledBack);
+    assert_eq!(stage.password(), before);
+    assert_eq!(stage.value().await, before);
+    stage.rotate("three").await;
+    assert_eq!(stage.ended().await, RotationResult::Succeeded);
+}
+
+/// The database gets the new password when the secret has a value of a person's already.
+#[tokio::test(start_paused = true)]
+async fn a_value_that_comes_between_is_soon_in_force_again() {
+    let stage = Stage::new().await;
+    stage.rotator.then(Step::SetSecret, Act::HangAfter);
+    stage.rotate("one").await;
+    stage.until(|_| stage.password() != b"v1").await;
+    stage.world.put("a", &token("mine"), "v1", &[]).await.unwrap();
+    assert_eq!(stage.ended().await, RotationResult::Superseded);
+    stage.settle().await;
+    assert_eq!(stage.job().unwrap().task, RotationTask::Rotate, "what was sent may still take effect");
+    stage.world.pass_minutes(1);
+    stage.ends(RotationResult::RolledBack).await;
+    stage.has(b"v1").await;
+    assert_eq!(stage.world.get("a").await.unwrap().version_id.as_str(), token("mine"));
+    stage.settle().await;
+    assert_eq!(stage.rotator.steps().last(), Some(&Step::TestSecret), "something went on after it");
+}
+
+#[tokio::test(start_paused = true)]
+async fn what_somebody_takes_back_is_not_begun_again_in_the_same_window() {
+    let stage = Stage::new().await;
+    stage.every(1).await;
+    stage.rotator.then(Step::TestSecret, Act::Fail);
+    stage.world.pass_days(2);
+    stage.until(|job| job.failures == 1).await;
+    stage.roll_back().await;
+    assert_eq!(stage.ended().await, RotationResult::RolledBack);
+    stage.settle().await;
+    assert_eq!(stage.job().unwrap().ended.unwrap().1, RotationResult::RolledBack);
+    stage.has(b"v1").await;
+    stage.world.pass_days(1);
+    stage.ends(RotationResult::Succeeded).await;
+    assert_ne!(stage.value().await, b"v1");
+}
+
+/// The label is gone, so the rotation cannot go on, and no change of the rotation says so.
+#[tokio::test(start_paused = true)]
+async fn a_label_that_is_taken_from_a_failed_rotation_leaves_the_schedule_alone() {
+    let stage = Stage::new().await;
+    stage.at("cron(0 8 * * ? *)").await;
+    stage.fail_at_test("one").await;
+    stage.move_stage("AWSPENDING", Some("one"), None).await;
+    stage.rotator.set_password(&stage.arn(), b"v1");
+    stage.world.pass_minutes(26);
+    stage.settle().await;
+    assert_eq!(stage.ended().await, RotationResult::Failed);
+    stage.world.pass_days(1);
+    let next = stage.ends(RotationResult::Succeeded).await;
+    assert_ne!(next.token.as_str(), token("one"));
+    stage.agrees(3).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_way_back_that_has_failed_is_taken_again() {
+    let stage = Stage::new().await;
+    stage.fail_once("one").await;
+    (0..4).for_each(|_| stage.rotator.then(Step::SetSecret, Act::Fail));
+    stage.roll_back().await;
+    stage.until(|job| job.task == RotationTask::RollBack).await;
+    stage.fail_for_good().await;
+    assert_ne!(stage.password(), b"v1");
+    stage.world.pass_minutes(26);
+    stage.ends(RotationResult::RolledBack).await;
+    stage.has(b"v1").await;
+
+    // The label does not stay either when the secret gets another value meanwhile.
+    stage.fail_once("two").await;
+    stage.rotator.then(Step::SetSecret, Act::HangBefore);
+    stage.roll_back().await;
+    stage.settle().await;
+    stage.world.put("a", &token("mine"), "mine", &[]).await.unwrap();
+    assert_eq!(stage.ended().await, RotationResult::Superseded);
+    stage.world.pass_minutes(1);
+    stage.ends(RotationResult::RolledBack).await;
+    stage.has(b"mine").await;
+}
+
+/// Rotation is switched off, but applications have the old password.
+#[tokio::test(start_paused = true)]
+async fn a_way_back_is_taken_again_though_the_secret_rotates_no_more() {
+    let stage = Stage::new().await;
+    stage.hang_at_test("one").await;
+    stage.cancel().await;
+    (0..4).for_each(|_| stage.rotator.then(Step::SetSecret, Act::Fail));
+    stage.roll_back().await;
+    stage.until(|job| job.task == RotationTask::RollBack).await;
+    stage.fail_for_good().await;
+    assert_ne!(stage.password(), b"v1");
+    stage.world.pass_minutes(26);
+    stage.ends(RotationResult::RolledBack).await;
+    stage.has(b"v1").await;
+}
+
+/// A rotation that was at it too may have had the last word.
+#[tokio::test(start_paused = true)]
+async fn a_way_back_sets_the_value_again_when_its_test_fails() {
+    let stage = Stage::new().await;
+    stage.fail_once("one").await;
+    let new = stage.password();
+    stage.rotator.then(Step::TestSecret, Act::HangBefore);
+    stage.roll_back().await;
+    stage.until(|job| (job.task, job.step) == (RotationTask::RollBack, Step::TestSecret)).await;
+    stage.rotator.set_password(&stage.arn(), &new);
+    // A caller that has not got the answer asks again.
+    stage.roll_back().await;
+    stage.until(|job| job.failures == 1).await;
+    stage.world.pass_minutes(2);
+    assert_eq!(stage.ended().await, RotationResult::RolledBack);
+    stage.has(b"v1").await;
+}
+
+/// The new schedule says when the next one is. But the database has a password that no application gets.
+#[tokio::test(start_paused = true)]
+async fn what_was_cancelled_halfway_goes_on_when_the_secret_is_to_rotate_again() {
+    let stage = Stage::new().await;
+    stage.hang_at_test("one").await;
+    stage.cancel().await;
+    assert_eq!(stage.ended().await, RotationResult::Cancelled);
+    stage.world.pass_minutes(26);
+    stage.settle().await;
+    assert_eq!(stage.job().unwrap().ended.unwrap().1, RotationResult::Cancelled, "nobody wants it");
+    let rules = RotationRulesInput { automatically_after_days: Some(30), ..Default::default() };
+    let later =
+        RotateSecretInput { rotation_rules: Some(rules), rotate_immediately: Some(false), ..Stage::input("rules") };
+    stage.world.write::<RotateSecret>(later).await.unwrap();
+    stage.ends(RotationResult::Succeeded).await;
+    assert_ne!(stage.value().await, b"v1");
+    stage.agrees(2).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn whoever_wants_a_rotation_retried_does_not_undo_what_was_put_back_meanwhile() {
+    let stage = Stage::new().await;
+    stage.rotate("one").await;
+    assert_eq!(stage.ended().await, RotationResult::Succeeded);
+    stage.fail_at_test("two").await;
+    stage.move_stage("AWSCURRENT", Some("one"), Some("first")).await;
+    stage.retry().await;
+    assert_eq!(stage.ended().await, RotationResult::RolledBack);
+    stage.has(b"v1").await;
+}
+
+/// The user may not log in from here, say.
+#[tokio::test(start_paused = true)]
+async fn a_way_back_whose_test_never_passes_fails() {
+    let stage = Stage::new().await;
+    (0..5).for_each(|_| stage.rotator.then(Step::TestSecret, Act::Fail));
+    stage.rotate("one").await;
+    stage.until(|job| job.failures == 1).await;
+    stage.roll_back().await;
+    stage.until(|job| job.task == RotationTask::RollBack).await;
+    stage.fail_for_good().await;
+    assert_eq!(stage.job().unwrap().done.len(), 1);
+}
+
+/// Nothing else of the secret is in what the leader follows: it has no schedule.
+#[tokio::test(start_paused = true)]
+async fn what_a_deletion_has_interrupted_goes_on_after_it() {
+    let stage = Stage::new().await;
+    stage.fail_once("one").await;
+    stage.rotator.then(Step::SetSecret, Act::HangBefore);
+    stage.roll_back().await;
+    while stage.rotator.steps().last() != Some(&Step::SetSecret) {
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    stage.world.delete("a", None).await.unwrap();
+    assert_eq!(stage.ended().await, RotationResult::Cancelled);
+    stage.world.pass_minutes(26);
+    stage.settle().await;
+    assert_ne!(stage.password(), b"v1");
+    stage.world.write::<RestoreSecret>(RestoreSecretInput { secret_id: text("a") }).await.unwrap();
+    stage.ends(RotationResult::RolledBack).await;
+    stage.has(b"v1").await;
+}
+
+/// Without the label the password that is in force could be found only by the version's id.
+#[tokio::test(start_paused = true)]
+async fn whoever_has_taken_the_label_from_a_rotation_is_told_the_way_back() {
+    let stage = Stage::new().await;
+    stage.fail_once("one").await;
+    stage.move_stage("AWSPENDING", Some("one"), None).await;
+    assert_eq!(stage.ended().await, RotationResult::Superseded);
+    let lost = stage.world.write::<RollBackRotation>(RollBackRotationInput { secret_id: text("a") }).await.unwrap_err();
+    assert!(lost.message.contains(&format!("the value of version {}", token("one"))), "{lost:?}");
+    stage.move_stage("AWSPENDING", None, Some("one")).await;
+    stage.world.pass_minutes(1);
+    stage.ends(RotationResult::RolledBack).await;
+    stage.has(b"v1").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn what_was_put_back_while_rotations_were_cancelled_stays() {
+    let stage = Stage::new().await;
+    stage.rotate("one").await;
+    assert_eq!(stage.ended().await, RotationResult::Succeeded);
+    stage.hang_at_test("two").await;
+    stage.cancel().await;
+    stage.move_stage("AWSCURRENT", Some("one"), Some("first")).await;
+    // First the database gets back the password that applications have.
+    let refused = stage.world.write::<RotateSecret>(Stage::input("three")).await.unwrap_err();
+    assert!(refused.message.starts_with("A previous rotation isn't complete."), "{refused:?}");
+    stage.ends(RotationResult::RolledBack).await;
+    stage.has(b"v1").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_former_value_that_comes_between_is_soon_in_force_again() {
+    let stage = Stage::new().await;
+    stage.rotate("one").await;
+    assert_eq!(stage.ended().await, RotationResult::Succeeded);
+    stage.hang_at_test("two").await;
+    stage.move_stage("AWSCURRENT", Some("one"), Some("first")).await;
+    assert_eq!(stage.ended().await, RotationResult::Superseded);
+    stage.world.pass_minutes(1);
+    stage.ends(RotationResult::RolledBack).await;
+    stage.has(b"v1").await;
+}
+
+/// The rotation is given up because of a newer value, not because a person wants no rotation.
+#[tokio::test(start_paused = true)]
+async fn what_is_given_up_for_a_newer_value_does_not_use_up_the_window() {
+    let stage = Stage::new().await;
+    stage.at("cron(0 12 * * ? *)").await;
+    stage.fail_at_test("one").await;
+    stage.world.put("a", &token("mine"), "mine", &[]).await.unwrap();
+    // The window begins before the way back ends.
+    stage.world.pass_minutes(35);
+    stage.ends(RotationResult::RolledBack).await;
+    assert_eq!(stage.password(), b"mine");
+    stage.world.pass_hours(4);
+    stage.ends(RotationResult::Succeeded).await;
+    assert_ne!(stage.password(), b"mine");
+    assert_eq!(stage.value().await, stage.password());
+}
+
+#[tokio::test(start_paused = true)]
+async fn what_is_taken_back_at_its_very_end_has_not_succeeded() {
+    let stage = Stage::new().await;
+    stage.rotator.then(Step::FinishSecret, Act::HangBefore);
+    stage.rotate("one").await;
+    stage.until(|_| stage.rotator.steps().contains(&Step::FinishSecret)).await;
+    stage.settle().await;
+    stage.roll_back().await;
+    assert_eq!(stage.ended().await, RotationResult::RolledBack);
+    stage.settle().await;
+    let events = stage.events.0.lock().unwrap().clone();
+    assert!(!events.contains(&"RotationSucceeded"), "{events:?}");
+    stage.has(b"v1").await;
+}
+
+/// A request for a rotation may come to a node that has not seen the last value.
+#[tokio::test(start_paused = true)]
+async fn what_is_taken_up_again_by_mistake_does_not_undo_a_newer_value() {
+    let stage = Stage::new().await;
+    stage.hang_at_test("one").await;
+    stage.cancel().await;
+    stage.world.lag();
+    stage.world.put("a", &token("mine"), "mine", &[]).await.unwrap();
+    stage.rotate("two").await;
+    assert_eq!(stage.job().unwrap().token.as_str(), token("one"), "the node was not behind");
+    // With the barrier it is abreast again.
+    assert_eq!(stage.value().await, b"mine");
+    stage.ends(RotationResult::RolledBack).await;
+    stage.has(b"mine").await;
+}
+
+/// The rotation would have gone on by itself.
+#[tokio::test(start_paused = true)]
+async fn a_rotation_that_has_failed_does_not_undo_what_somebody_does_after_it() {
+    let stage = Stage::new().await;
+    stage.rotate("one").await;
+    assert_eq!(stage.ended().await, RotationResult::Succeeded);
+    stage.fail_at_test("two").await;
+    stage.move_stage("AWSCURRENT", Some("one"), Some("first")).await;
+    stage.world.pass_minutes(26);
+    stage.ends(RotationResult::RolledBack).await;
+    stage.settle().await;
+    stage.has(b"v1").await;
+    let events = stage.events.0.lock().unwrap().clone();
+    assert_eq!(events.last(), Some(&"RotationAbandoned"), "{events:?}");
+}

@@ -1,0 +1,5 @@
+//! Tests of secret rotation.
+
+mod engine;
+mod interrupted;
+mod rotate_secret;

@@ -1,0 +1,174 @@
+//! Callers who may not use a secret's key cannot have its value used in any way.
+
+use std::sync::Arc;
+
+use types::ApiError;
+
+use crate::rotation::messages::{
+    BuiltInInput, CreateRotatorInput, RetryRotationInput, RollBackRotationInput, RotatorInput,
+};
+use crate::rotation::progress::{RetryRotation, RollBackRotation};
+use crate::rotation::rotate_secret::RotateSecret;
+use crate::rotation::rotators::{CreateRotator, try_rotator};
+use crate::secrets::messages::{
+    DescribeSecretInput, ReplicaRegionInput, ReplicateSecretToRegionsInput, RotateSecretInput, RotationRulesInput,
+};
+use crate::secrets::{DescribeSecret, ReplicateSecretToRegions};
+use crate::tests::support::principals::{People, denied};
+use crate::tests::support::world::{region, text, token};
+
+const NO_KEY: &str = "Access to KMS is not allowed";
+const WITHOUT_KEYS: &str = r#"{"Effect":"Allow","Action":["secretsmanager:*","conclave:*"],"Resource":"*"}"#;
+const WITH_KEYS: &str = r#"{"Effect":"Allow","Action":["secretsmanager:*","conclave:*","kms:*"],"Resource":"*"}"#;
+
+/// A rotator for PostgreSQL.
+pub(crate) fn built_in(name: &str, master_secrets: Vec<String>) -> CreateRotatorInput {
+    let built_in = BuiltInInput {
+        database: text("postgres"),
+        allow_hosts: Some(vec!["db".to_owned()]),
+        allow_cidrs: None,
+        allow_users: Some(vec!["app".to_owned()]),
+        master_secrets: Some(master_secrets),
+    };
+    let rotator = RotatorInput { name: text(name), built_in: Some(built_in), ..Default::default() };
+    CreateRotatorInput { rotator: Some(rotator), account_id: None }
+}
+
+fn function(name: &str, url: &str) -> CreateRotatorInput {
+    let rotator = RotatorInput { name: text(name), lambda_url: text(url), ..Default::default() };
+    CreateRotatorInput { rotator: Some(rotator), account_id: None }
+}
+
+async fn arn_of_secret(people: &People, name: &str) -> String {
+    let described = people.world.read::<DescribeSecret>(DescribeSecretInput { secret_id: text(name) }).await;
+    described.unwrap().arn.as_str().to_owned()
+}
+
+#[tokio::test]
+async fn a_master_secret_is_given_to_a_rotator_only_by_who_may_use_its_key() {
+    let people = People::new();
+    let (_, key) = people.key(None).await;
+    people.secret_under("master", &key).await;
+    let master = arn_of_secret(&people, "master").await;
+    people.allow_all(WITHOUT_KEYS);
+    let refused = people.write::<CreateRotator>(built_in("pg", vec![master.clone()])).await;
+    assert_eq!(denied(refused).as_deref(), Some(NO_KEY));
+    people.write::<CreateRotator>(built_in("no-master", Vec::new())).await.unwrap();
+    people.allow_all(WITH_KEYS);
+    people.write::<CreateRotator>(built_in("pg", vec![master])).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_master_secret_of_another_region_is_no_way_round() {
+    let mut people = People::new();
+    let here = std::mem::replace(&mut people.world.caller.region, region("eu-central-1"));
+    let (_, key) = people.key(None).await;
+    people.secret_under("master", &key).await;
+    let master = arn_of_secret(&people, "master").await;
+    let deny = r#"{"Effect":"Deny","Principal":{"AWS":"arn:aws:iam::123456789012:user/ann"},"Action":"secretsmanager:GetSecretValue","Resource":"*"}"#;
+    people.allow_all(WITHOUT_KEYS);
+    let refused = people.write::<CreateRotator>(built_in("pg", vec![master.clone()])).await;
+    assert_eq!(denied(refused).as_deref(), Some(NO_KEY));
+    people.secret_policy("master", deny).await.unwrap();
+    people.world.caller.region = here;
+    people.allow_all(WITH_KEYS);
+    let refused = denied(people.write::<CreateRotator>(built_in("pg", vec![master])).await).unwrap();
+    assert!(refused.contains("secretsmanager:GetSecretValue"), "{refused}");
+}
+
+#[tokio::test]
+async fn a_rotator_is_tried_with_a_secret_only_for_who_may_read_it() {
+    let people = People::new();
+    let (_, key) = people.key(None).await;
+    people.secret_under("db", &key).await;
+    people.world.write::<CreateRotator>(built_in("pg", Vec::new())).await.unwrap();
+    people.allow_all(WITHOUT_KEYS);
+    let only_test = r#"{"Effect":"Allow","Action":["conclave:*","kms:*"],"Resource":"*"}"#;
+    let change = |statements: &str| crate::tests::support::principals::put(people.user, statements);
+    let (without_secret, with_both) = (change(only_test), change(WITH_KEYS));
+    let (cluster, ann) = (people.world.cluster.clone(), people.ann);
+    let door = Arc::new(people.world.door);
+    let tried = async || try_rotator(&door, &ann, "pg", text("db")).await;
+
+    assert_eq!(denied(tried().await).as_deref(), Some(NO_KEY));
+    cluster.lock().commit(crate::tests::support::principals::command(without_secret)).unwrap();
+    assert!(denied(tried().await).unwrap().contains("secretsmanager:GetSecretValue"));
+    cluster.lock().commit(crate::tests::support::principals::command(with_both)).unwrap();
+    // The value is tried, and turns out to be no login.
+    assert!(tried().await.unwrap().unwrap_err().contains("JSON"));
+}
+
+#[tokio::test]
+async fn the_cluster_rotates_only_for_who_may_use_the_key() {
+    let people = People::new();
+    let (_, key) = people.key(None).await;
+    people.secret_under("db", &key).await;
+    let pg = people.world.write::<CreateRotator>(built_in("pg", Vec::new())).await.unwrap().arn;
+    let own = people.world.write::<CreateRotator>(function("own", "http://function:8080")).await.unwrap().arn;
+    let rotate = async |arn: &str, immediately: bool| -> Result<(), ApiError> {
+        let input = RotateSecretInput {
+            secret_id: text("db"),
+            client_request_token: text(&token("rotate")),
+            rotation_lambda_arn: text(arn),
+            rotate_immediately: Some(immediately),
+            rotation_rules: Some(RotationRulesInput { automatically_after_days: Some(30), ..Default::default() }),
+            ..Default::default()
+        };
+        people.write::<RotateSecret>(input).await.map(drop)
+    };
+    let retry = || people.write::<RetryRotation>(RetryRotationInput { secret_id: text("db") });
+    let roll_back = || people.write::<RollBackRotation>(RollBackRotationInput { secret_id: text("db") });
+
+    people.allow_all(WITHOUT_KEYS);
+    for immediately in [true, false] {
+        assert_eq!(denied(rotate(&pg, immediately).await).as_deref(), Some(NO_KEY));
+    }
+    // A function reads and writes with keys of its own. But the test of a configuration begins with a copy of the
+    // value.
+    assert_eq!(denied(rotate(&own, false).await).as_deref(), Some(NO_KEY));
+    // A rotation writes too.
+    let only_read = r#"{"Effect":"Allow","Action":["secretsmanager:*","kms:Decrypt"],"Resource":"*"}"#;
+    people.allow_all(only_read);
+    assert_eq!(denied(rotate(&pg, true).await).as_deref(), Some(NO_KEY));
+
+    people.allow_all(WITH_KEYS);
+    rotate(&pg, true).await.unwrap();
+    people.allow_all(WITHOUT_KEYS);
+    assert_eq!(denied(retry().await).as_deref(), Some(NO_KEY));
+    assert_eq!(denied(roll_back().await).as_deref(), Some(NO_KEY));
+    people.allow_all(WITH_KEYS);
+    assert_eq!(denied(retry().await), None);
+}
+
+#[tokio::test]
+async fn a_function_of_ones_own_is_called_for_who_may_only_rotate() {
+    let people = People::new();
+    let (_, key) = people.key(None).await;
+    people.secret_under("db", &key).await;
+    let own = people.world.write::<CreateRotator>(function("own", "http://function:8080")).await.unwrap().arn;
+    people.allow("secretsmanager:RotateSecret", "*");
+    let input = RotateSecretInput {
+        secret_id: text("db"),
+        client_request_token: text(&token("rotate")),
+        rotation_lambda_arn: text(&own),
+        ..Default::default()
+    };
+    people.write::<RotateSecret>(input).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_secret_is_replicated_only_for_who_may_use_both_keys() {
+    let people = People::new();
+    let (_, key) = people.key(None).await;
+    people.secret_under("db", &key).await;
+    people.allow_all(WITHOUT_KEYS);
+    let replicate = async || {
+        let to = ReplicaRegionInput { region: text("eu-central-1"), kms_key_id: None };
+        let add_replica_regions = Some(vec![to]);
+        let input = ReplicateSecretToRegionsInput { secret_id: text("db"), add_replica_regions, ..Default::default() };
+        people.write::<ReplicateSecretToRegions>(input).await
+    };
+    assert_eq!(denied(replicate().await).as_deref(), Some(NO_KEY));
+    people.allow_all(WITH_KEYS);
+    replicate().await.unwrap();
+}

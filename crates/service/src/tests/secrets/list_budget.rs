@@ -1,0 +1,64 @@
+//! Listings that are more work than a request may be.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use types::{ApiError, ErrorCode, Steps};
+
+use crate::pipeline::authorize::{Action, authorize};
+use crate::pipeline::budget::Work;
+use crate::pipeline::{Read, UseCase};
+use crate::secrets::ListSecrets;
+use crate::secrets::messages::{FilterInput, ListSecretsInput, ListSecretsOutput};
+use crate::tests::support::world::World;
+
+const NAMES: [&str; 5] = ["a", "b", "c", "d", "e"];
+
+async fn world() -> World {
+    let world = World::new();
+    for name in NAMES {
+        world.create(name, None).await.unwrap();
+    }
+    world
+}
+
+/// Lists with so many steps.
+async fn list(world: &World, steps: u64, input: ListSecretsInput) -> Result<ListSecretsOutput, ApiError> {
+    let mut record = world.door.open_record(Action::ListSecrets, &world.caller);
+    let mut view = world.door.view_past_barrier(&world.caller, &mut record).await?;
+    view.work = Arc::new(Work::new(Steps::new(steps), Instant::now() + Duration::from_secs(3_600)));
+    let request = ListSecrets::parse(input, &view.namespace)?;
+    let request = authorize(&view, Action::ListSecrets, &request, &mut record.decision)?;
+    ListSecrets::act(request, &view).await
+}
+
+#[tokio::test]
+async fn a_page_ends_when_it_has_taken_its_steps_and_the_next_one_goes_on() {
+    let world = world().await;
+    let mut found = Vec::new();
+    let (mut next_token, mut pages) = (None, 0);
+    loop {
+        let input = ListSecretsInput { next_token, ..ListSecretsInput::default() };
+        let page = list(&world, 5_000, input).await.unwrap();
+        found.extend(page.secrets.iter().map(|secret| secret.name.to_string()));
+        pages += 1;
+        next_token = page.next_token;
+        if next_token.is_none() {
+            break;
+        }
+    }
+    assert_eq!(found, NAMES);
+    assert!(pages > 1);
+}
+
+#[tokio::test]
+async fn what_cannot_be_done_in_parts_is_refused_when_it_takes_too_much() {
+    let world = world().await;
+    let by_date = || ListSecretsInput { sort_by: Some("last-changed-date".to_owned()), ..ListSecretsInput::default() };
+    assert_eq!(list(&world, 3_000, by_date()).await.unwrap().secrets.len(), NAMES.len());
+    assert_eq!(list(&world, 1_000, by_date()).await.unwrap_err().code, ErrorCode::Validation);
+
+    let filter = FilterInput { key: Some("all".to_owned()), values: Some(vec!["a ".repeat(250); 10]) };
+    let searching = ListSecretsInput { filters: Some(vec![filter; 10]), ..by_date() };
+    assert_eq!(list(&world, 3_000, searching).await.unwrap_err().code, ErrorCode::Validation);
+}

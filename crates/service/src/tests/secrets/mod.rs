@@ -1,0 +1,16 @@
+//! Tests of the Secrets Manager operations.
+
+mod batch_get;
+pub(crate) mod key_permissions;
+mod last_accessed;
+mod lifecycle;
+mod list;
+mod list_budget;
+mod model_based;
+mod quotas;
+mod random_requests;
+mod replication;
+mod resource_policies;
+mod update;
+mod versions;
+mod watch;

@@ -1,0 +1,429 @@
+//! Watches: what they tell, to whom, and from where they go on.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use state::IdentityChange;
+use tokio::time::timeout;
+use types::{AccessKeyId, ApiError, ErrorCode};
+
+use crate::kms::messages::{CreateGrantInput, DisableKeyInput, EnableKeyInput};
+use crate::kms::{CreateGrant, DisableKey, EnableKey};
+use crate::pipeline::Door;
+use crate::pipeline::caller::{Caller, Credential};
+use crate::pipeline::consistency::RelaxedReads;
+use crate::pipeline::throttle::ServiceLimits;
+use crate::secrets::messages::{TagInput, TagResourceInput, WatchEvent, WatchMessage, WatchSecretsInput};
+use crate::secrets::watch::Watch;
+use crate::secrets::{RestoreSecret, TagResource};
+use crate::startup::new_pipeline;
+use crate::tests::support::principals::{People, USER_KEY, USER_SECRET};
+use crate::tests::support::world::{Cluster, ROOT_URI, World, caller, certificate, signed, text, token};
+
+type Watched = Watch<Arc<Cluster>>;
+
+const DESCRIBE: &str = r#"{"Effect":"Allow","Action":"secretsmanager:DescribeSecret","Resource":"*"}"#;
+const LIST: &str = r#"{"Effect":"Allow","Action":"secretsmanager:ListSecrets","Resource":"*"}"#;
+const GET: &str = r#"{"Effect":"Allow","Action":"secretsmanager:GetSecretValue","Resource":"*"}"#;
+const DECRYPT: &str = r#"{"Effect":"Allow","Action":"kms:Decrypt","Resource":"*"}"#;
+
+/// Another node of the cluster.
+fn node(world: &World) -> Arc<Door<Arc<Cluster>>> {
+    let (regions, clock) = (world.door.regions.clone(), world.door.clock.clone());
+    let (limits, reads) = (ServiceLimits::default(), RelaxedReads::default());
+    let cluster = world.cluster.clone();
+    Arc::new(new_pipeline(cluster, world.barrier.clone(), regions, clock, world.records.clone(), limits, reads))
+}
+
+fn root() -> Caller {
+    caller(certificate(ROOT_URI), "us-east-1")
+}
+
+fn ann() -> Caller {
+    let credential: Credential = signed(USER_KEY, USER_SECRET);
+    caller(credential, "us-east-1")
+}
+
+fn everything() -> WatchSecretsInput {
+    WatchSecretsInput { name_prefixes: vec![String::new()], ..WatchSecretsInput::default() }
+}
+
+fn named(names: &[&str]) -> WatchSecretsInput {
+    let secret_ids = names.iter().map(|name| (*name).to_owned()).collect();
+    WatchSecretsInput { secret_ids, ..WatchSecretsInput::default() }
+}
+
+async fn watch(world: &World, caller: Caller, input: WatchSecretsInput) -> Watched {
+    Watch::begin(node(world), caller, input).await.unwrap()
+}
+
+/// A message in short: the name of a secret that is there, and one with a minus that is gone.
+fn short(message: &WatchMessage) -> String {
+    match &message.event {
+        WatchEvent::Changed(changed) => changed.secret.name.to_string(),
+        WatchEvent::Gone(gone) => format!("-{}", gone.name.as_deref().unwrap_or_default()),
+        WatchEvent::Reset => "reset".to_owned(),
+        WatchEvent::Synced => "synced".to_owned(),
+        WatchEvent::Progress => "progress".to_owned(),
+    }
+}
+
+async fn next(watch: &mut Watched) -> String {
+    short(&watch.next().await.unwrap())
+}
+
+/// All messages up to the end of the beginning, and the place from which the watch can go on.
+async fn synced(watch: &mut Watched) -> (Vec<String>, WatchSecretsInput) {
+    let (mut told, mut history, mut last) = (Vec::new(), Vec::new(), 0);
+    loop {
+        let message = watch.next().await.unwrap();
+        history.extend(message.history.iter().flatten());
+        assert!(message.index >= last, "{} after {last}", message.index);
+        last = message.index;
+        told.push(short(&message));
+        if matches!(message.event, WatchEvent::Synced) {
+            let after = WatchSecretsInput { after_index: Some(last), history, ..WatchSecretsInput::default() };
+            return (told, after);
+        }
+    }
+}
+
+async fn tag(world: &World, name: &str) {
+    let tags = Some(vec![TagInput { key: text("team"), value: text("blue") }]);
+    world.write::<TagResource>(TagResourceInput { secret_id: text(name), tags }).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_watch_tells_what_is_there_and_then_each_change_of_values() {
+    let world = World::new();
+    world.create("b", Some("v")).await.unwrap();
+    world.create("a", None).await.unwrap();
+    let mut watch = watch(&world, root(), everything()).await;
+    let (mut told, _) = synced(&mut watch).await;
+    told.sort_unstable();
+    assert_eq!(told, ["a", "b", "synced"]);
+    world.put("a", &token("second"), "w", &[]).await.unwrap();
+    let message = watch.next().await.unwrap();
+    let WatchEvent::Changed(changed) = &message.event else { panic!("{message:?}") };
+    assert_eq!(
+        message.index,
+        world.state().secret_named(&crate::tests::support::world::home(), &changed.secret.name).unwrap().changed_at
+    );
+    assert_eq!(changed.current_version_id.as_ref().unwrap().as_str(), token("second"));
+    assert!(changed.value.is_none());
+    world.delete("a", Some(7)).await.unwrap();
+    assert_eq!(next(&mut watch).await, "-a");
+    let restore = crate::secrets::messages::RestoreSecretInput { secret_id: text("a") };
+    world.write::<RestoreSecret>(restore).await.unwrap();
+    assert_eq!(next(&mut watch).await, "a");
+    world.force_delete("b").await.unwrap();
+    assert_eq!(next(&mut watch).await, "-b");
+    // Metadata and reads are not told.
+    tag(&world, "a").await;
+    world.get("a").await.unwrap();
+    world.create("c", None).await.unwrap();
+    assert_eq!(next(&mut watch).await, "c");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_watch_may_be_for_a_name_of_no_secret_yet_and_for_metadata() {
+    let world = World::new();
+    world.create("other", Some("v")).await.unwrap();
+    let input = WatchSecretsInput { include_metadata_changes: true, ..named(&["prod/db"]) };
+    let mut watch = watch(&world, root(), input).await;
+    assert_eq!(synced(&mut watch).await.0, ["synced"]);
+    world.put("other", &token("second"), "w", &[]).await.unwrap();
+    world.create("prod/db", Some("v")).await.unwrap();
+    assert_eq!(next(&mut watch).await, "prod/db");
+    tag(&world, "prod/db").await;
+    assert_eq!(next(&mut watch).await, "prod/db");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_watch_goes_on_where_an_earlier_one_has_ended_and_begins_anew_where_it_cannot() {
+    let world = World::new();
+    for name in ["a", "b", "c", "d"] {
+        world.create(name, Some("v")).await.unwrap();
+    }
+    let (_, after) = synced(&mut watch(&world, root(), everything()).await).await;
+    world.put("b", &token("second"), "w", &[]).await.unwrap();
+    world.force_delete("c").await.unwrap();
+    world.create_with("c", &token("again"), Some("v")).await.unwrap();
+    tag(&world, "a").await;
+    world.delete("d", Some(7)).await.unwrap();
+    let resume = |after: &WatchSecretsInput| WatchSecretsInput {
+        after_index: after.after_index,
+        history: after.history.clone(),
+        ..everything()
+    };
+    let (told, later) = synced(&mut watch(&world, root(), resume(&after)).await).await;
+    assert_eq!(told, ["b", "-c", "c", "-d", "synced"]);
+    assert_eq!(synced(&mut watch(&world, root(), resume(&later)).await).await.0, ["synced"]);
+
+    let of_another = WatchSecretsInput { history: vec![7; 24], ..after.clone() };
+    let of_the_future = WatchSecretsInput { after_index: Some(u64::MAX), ..after.clone() };
+    let too_early = WatchSecretsInput { after_index: Some(0), ..after };
+    for lost in [of_another, of_the_future, too_early] {
+        let (mut told, _) = synced(&mut watch(&world, root(), resume(&lost)).await).await;
+        assert_eq!((told.remove(0), told.pop()), ("reset".to_owned(), Some("synced".to_owned())));
+        told.sort_unstable();
+        assert_eq!(told, ["a", "b", "c"]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_reader_gets_the_newest_change_alone() {
+    let world = World::new();
+    world.create("a", Some("v")).await.unwrap();
+    let mut watch = watch(&world, root(), everything()).await;
+    synced(&mut watch).await;
+    let last = token("put-59");
+    for number in 0..60 {
+        world.put("a", &token(&format!("put-{number}")), "w", &[]).await.unwrap();
+    }
+    // The node looks at its state meanwhile.
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    let message = watch.next().await.unwrap();
+    let WatchEvent::Changed(changed) = message.event else { panic!("{message:?}") };
+    assert_eq!(changed.current_version_id.unwrap().as_str(), last);
+    assert_eq!(next(&mut watch).await, "progress");
+}
+
+#[tokio::test(start_paused = true)]
+async fn what_may_no_longer_be_seen_is_gone_and_no_later_change_is_told() {
+    let people = People::new();
+    for name in ["a", "b"] {
+        people.world.create(name, Some("v")).await.unwrap();
+    }
+    people.allow_all(DESCRIBE);
+    let mut watch = watch(&people.world, ann(), named(&["a", "b", "never"])).await;
+    let (told, after) = synced(&mut watch).await;
+    assert_eq!(told, ["a", "b", "synced"]);
+    people.allow_all(GET);
+    people.world.put("a", &token("second"), "w", &[]).await.unwrap();
+    let mut gone = [next(&mut watch).await, next(&mut watch).await];
+    gone.sort_unstable();
+    assert_eq!(gone, ["-a", "-b"]);
+    people.allow_all(DESCRIBE);
+    let mut back = [next(&mut watch).await, next(&mut watch).await];
+    back.sort_unstable();
+    assert_eq!(back, ["a", "b"]);
+
+    // A watcher that comes back without the permission is told the same of names with a secret and without one.
+    people.allow_all(GET);
+    let again = WatchSecretsInput { secret_ids: named(&["a", "never"]).secret_ids, ..after };
+    let (mut told, _) = synced(&mut self::watch(&people.world, ann(), again).await).await;
+    told.sort_unstable();
+    assert_eq!(told, ["-a", "-never", "synced"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_watch_ends_with_the_right_to_list_and_with_the_credential() {
+    let people = People::new();
+    people.world.create("a", Some("v")).await.unwrap();
+    people.allow_all(DESCRIBE);
+    let begin = async || Watch::begin(node(&people.world), ann(), everything()).await;
+    let code = |result: Result<WatchMessage, ApiError>| result.unwrap_err().code;
+    assert_eq!(begin().await.err().unwrap().code, ErrorCode::AccessDenied);
+    people.allow_all(&format!("{DESCRIBE},{LIST}"));
+    let mut watch = begin().await.unwrap();
+    assert_eq!(synced(&mut watch).await.0, ["a", "synced"]);
+    people.allow_all(DESCRIBE);
+    assert_eq!(code(watch.next().await), ErrorCode::AccessDenied);
+
+    let mut watch = self::watch(&people.world, ann(), named(&["a"])).await;
+    synced(&mut watch).await;
+    people.change(IdentityChange::DeleteAccessKey(AccessKeyId::parse(USER_KEY).unwrap())).unwrap();
+    assert_eq!(code(watch.next().await), ErrorCode::UnrecognizedClient);
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_value_has_a_record_and_goes_with_the_right_to_read_it() {
+    let people = People::new();
+    people.world.create("a", Some("first value")).await.unwrap();
+    people.allow_all(&format!("{DESCRIBE},{GET}"));
+    let input = WatchSecretsInput { include_values: true, ..named(&["a"]) };
+    let mut watch = watch(&people.world, ann(), input).await;
+    let value = |message: WatchMessage| match message.event {
+        WatchEvent::Changed(changed) => changed.value.map(|read| read.value.plaintext().expose_secret().to_vec()),
+        other => panic!("{other:?}"),
+    };
+    assert_eq!(value(watch.next().await.unwrap()).unwrap(), b"first value");
+    assert_eq!(next(&mut watch).await, "synced");
+    people.world.put("a", &token("second"), "second value", &[]).await.unwrap();
+    assert_eq!(value(watch.next().await.unwrap()).unwrap(), b"second value");
+    let reads = |people: &People| {
+        people.world.seen().iter().filter(|seen| seen.operation == "secretsmanager:GetSecretValue").count()
+    };
+    assert_eq!(reads(&people), 2);
+    assert!(people.world.describe("a").await.unwrap().last_accessed_date.is_some());
+    people.allow_all(DESCRIBE);
+    assert_eq!(value(watch.next().await.unwrap()), None);
+    assert_eq!(reads(&people), 3, "the denial has a record too");
+}
+
+/// The next word on whether the current value may be read, which comes with the value if that was asked for.
+async fn is_readable(watch: &mut Watched, with_value: bool) -> bool {
+    loop {
+        let message = timeout(Duration::from_secs(5), watch.next()).await.expect("a change of the right is told");
+        match message.unwrap().event {
+            WatchEvent::Changed(changed) => {
+                assert_eq!(changed.value.is_some(), with_value && !changed.is_refused);
+                return !changed.is_refused;
+            }
+            WatchEvent::Synced | WatchEvent::Progress => {}
+            other => panic!("{other:?}"),
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_change_of_the_right_to_read_a_value_is_told_with_values_and_without() {
+    for include_values in [false, true] {
+        let people = People::new();
+        let (key, arn) = people.key(None).await;
+        people.secret_under("a", &arn).await;
+        people.allow_all(&format!("{DESCRIBE},{GET},{DECRYPT}"));
+        let input = WatchSecretsInput { include_values, ..named(&["a"]) };
+        let mut watch = watch(&people.world, ann(), input).await;
+        let mut is_readable = async || is_readable(&mut watch, include_values).await;
+        assert!(is_readable().await);
+        people.world.write::<DisableKey>(DisableKeyInput { key_id: text(&key) }).await.unwrap();
+        assert!(!is_readable().await, "the key is disabled");
+        people.world.write::<EnableKey>(EnableKeyInput { key_id: text(&key) }).await.unwrap();
+        assert!(is_readable().await, "the key is enabled");
+        people.allow_all(&format!("{DESCRIBE},{DECRYPT}"));
+        assert!(!is_readable().await, "GetSecretValue is not allowed");
+        people.allow_all(&format!("{DESCRIBE},{GET},{DECRYPT}"));
+        assert!(is_readable().await, "GetSecretValue is allowed");
+        people.allow_all(&format!("{DESCRIBE},{GET}"));
+        assert!(!is_readable().await, "the use of the key is not allowed");
+        let grant = CreateGrantInput {
+            key_id: text(&key),
+            grantee_principal: text("arn:aws:iam::123456789012:user/ann"),
+            operations: Some(vec!["Decrypt".to_owned()]),
+            ..CreateGrantInput::default()
+        };
+        people.world.write::<CreateGrant>(grant).await.unwrap();
+        assert!(is_readable().await, "a grant allows the use of the key");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_watcher_that_is_behind_the_remembered_deletions_hears_everything_anew() {
+    let world = World::new();
+    for name in ["a", "b", "c"] {
+        world.create(name, Some("v")).await.unwrap();
+    }
+    let mut watch = watch(&world, root(), named(&["a", "c"])).await;
+    let (told, after) = synced(&mut watch).await;
+    assert_eq!(told, ["a", "c", "synced"]);
+    // The next deletion makes the cluster forget one that is more than 30 days old.
+    world.force_delete("a").await.unwrap();
+    world.pass_days(31);
+    world.force_delete("b").await.unwrap();
+    // The node looks at its state meanwhile.
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    assert_eq!(synced(&mut watch).await.0, ["reset", "c", "synced"]);
+    world.put("c", &token("second"), "w", &[]).await.unwrap();
+    assert_eq!(next(&mut watch).await, "c");
+
+    let again = WatchSecretsInput { secret_ids: named(&["a", "c"]).secret_ids, ..after };
+    assert_eq!(synced(&mut self::watch(&world, root(), again).await).await.0, ["reset", "c", "synced"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn silence_is_confirmed_only_with_a_quorum() {
+    let world = World::new();
+    let mut watch = watch(&world, root(), everything()).await;
+    assert_eq!(synced(&mut watch).await.0, ["synced"]);
+    for _ in 0..3 {
+        assert_eq!(timeout(Duration::from_secs(11), next(&mut watch)).await.unwrap(), "progress");
+    }
+    world.lose_quorum();
+    assert!(timeout(Duration::from_mins(5), watch.next()).await.is_err());
+}
+
+#[tokio::test]
+async fn a_watch_is_for_something_and_within_its_bounds() {
+    let world = World::new();
+    let refused = async |input| Watch::begin(node(&world), root(), input).await.err().unwrap().code;
+    let prefixes = |prefixes: Vec<String>| WatchSecretsInput { name_prefixes: prefixes, ..Default::default() };
+    for input in [
+        WatchSecretsInput::default(),
+        named(&["no name"]),
+        named(&[""]),
+        named(&vec!["a"; 1_001]),
+        prefixes(vec!["no name".to_owned()]),
+        prefixes(vec![String::new(); 11]),
+        prefixes(vec!["a".repeat(513)]),
+    ] {
+        assert_eq!(refused(input.clone()).await, ErrorCode::Validation, "{input:?}");
+    }
+    // An ARN of elsewhere is of no secret.
+    world.create("a", Some("v")).await.unwrap();
+    let arn = world.describe("a").await.unwrap().arn;
+    let elsewhere = arn.as_str().replace("us-east-1", "eu-central-1");
+    let mut watch = watch(&world, root(), named(&[arn.as_str(), &elsewhere])).await;
+    assert_eq!(synced(&mut watch).await.0, ["a", "synced"]);
+}
+
+/// Opens a watch on a node that writes to the world's audit trail.
+async fn audited_watch(world: &World, input: WatchSecretsInput) -> Watched {
+    let mut door = node(world);
+    Arc::get_mut(&mut door).unwrap().recording.trail = world.trail.clone();
+    Watch::begin(door, ann(), input).await.unwrap()
+}
+
+#[tokio::test(start_paused = true)]
+async fn audit_record_names_the_watched_secrets() {
+    let people = People::new();
+    people.allow_all(LIST);
+    let arn = people.world.create("real", Some("value")).await.unwrap().arn;
+    let mut secret_ids: Vec<_> = (0..500).map(|number| format!("{number:a<200}")).collect();
+    secret_ids.push("real".to_owned());
+    let input = WatchSecretsInput { secret_ids, name_prefixes: vec!["prod/".to_owned()], ..Default::default() };
+    audited_watch(&people.world, input).await;
+    let records = people.world.trail.records();
+    let record = &records.iter().find(|found| found.record.action == "secretsmanager:ListSecrets").unwrap().record;
+    assert_eq!((record.resources[0].arn.as_str(), record.resources[0].name.as_deref()), (arn.as_str(), Some("real")));
+    let details = format!("{:?}", record.details);
+    let omitted = format!(r#""omittedResources", Whole({})"#, 501 - record.resources.len());
+    assert!(details.contains("prod/") && details.contains(&omitted), "{details}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn withheld_value_leaves_an_access_denied_record() {
+    for (statement, action) in [(DESCRIBE, "secretsmanager:GetSecretValue"), (LIST, "secretsmanager:DescribeSecret")] {
+        let people = People::new();
+        people.allow_all(statement);
+        let arn = people.world.create("a", Some("value")).await.unwrap().arn;
+        let input = WatchSecretsInput { include_values: true, ..named(&["a"]) };
+        synced(&mut audited_watch(&people.world, input).await).await;
+        let records = people.world.trail.records();
+        let denials = records.iter().filter_map(|found| {
+            let record = &found.record;
+            Some((record.failure.as_ref()?.code.as_str(), record.action.as_str(), record.resources[0].arn.as_str()))
+        });
+        assert_eq!(denials.collect::<Vec<_>>(), [("AccessDenied", action, arn.as_str())]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn names_of_watches_are_charged() {
+    let people = People::new();
+    let door = node(&people.world);
+    let input = WatchSecretsInput { secret_ids: vec!["n".repeat(512); 1_000], ..Default::default() };
+    let mut watches = Vec::new();
+    let error = loop {
+        assert!(watches.len() < 64, "a principal without permissions holds too much memory");
+        match Watch::begin(door.clone(), ann(), input.clone()).await {
+            Ok(watch) => watches.push(watch),
+            Err(error) => break error,
+        }
+    };
+    assert_eq!(error.code, ErrorCode::Throttling);
+    assert!(Watch::begin(door.clone(), root(), input.clone()).await.is_ok());
+    watches.pop();
+    assert!(Watch::begin(door, ann(), input).await.is_ok());
+}

@@ -1,0 +1,4 @@
+//! Tests of the STS operations.
+
+mod sessions;
+mod web_identity;

@@ -1,0 +1,142 @@
+//! Sessions for the tokens of identity providers: clusters of Kubernetes that have one issuer.
+
+mod claims;
+mod lint;
+mod trust;
+
+use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair};
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use serde_json::json;
+use state::IdentityChange;
+use types::{ApiError, ErrorCode, IamPath, IdentityKind, Plaintext, RoleName};
+
+use crate::iam::messages::{BindCertificateInput, CreateOpenIDConnectProviderInput};
+use crate::iam::{BindCertificate, CreateOpenIDConnectProvider};
+use crate::pipeline::caller::Credential;
+use crate::sts::messages::AssumeRoleWithWebIdentityInput;
+use crate::tests::support::principals::{People, id};
+use crate::tests::support::world::{START, caller, certificate, text};
+
+/// The issuer that kubeadm gives to every cluster.
+const ISSUER: &str = "https://kubernetes.default.svc.cluster.local";
+const AUDIENCE: &str = "sts.amazonaws.com";
+const SUBJECT: &str = "system:serviceaccount:shop:billing";
+
+/// A cluster of Kubernetes with its key, whose id is its name.
+struct Cluster(&'static str, Ed25519KeyPair);
+
+impl Cluster {
+    fn new(name: &'static str) -> Self {
+        Self(name, Ed25519KeyPair::generate().unwrap())
+    }
+
+    fn jwks(&self) -> String {
+        let key = URL_SAFE_NO_PAD.encode(self.1.public_key());
+        json!({"keys": [{"kty": "OKP", "kid": self.0, "crv": "Ed25519", "x": key}]}).to_string()
+    }
+
+    fn token(&self) -> Plaintext {
+        let now = START.as_millis() / 1_000;
+        let claims = json!({"iss": ISSUER, "sub": SUBJECT, "aud": [AUDIENCE], "exp": now + 600, "iat": now});
+        self.sign(&claims.to_string())
+    }
+
+    fn sign(&self, payload: &str) -> Plaintext {
+        let header = json!({"alg": "EdDSA", "kid": self.0}).to_string();
+        let signed = [header.as_str(), payload].map(|part| URL_SAFE_NO_PAD.encode(part)).join(".");
+        let signature = URL_SAFE_NO_PAD.encode(self.1.sign(signed.as_bytes()));
+        Plaintext::new(format!("{signed}.{signature}").into_bytes())
+    }
+}
+
+/// Makes the keys of a cluster known under a URL.
+async fn provide(people: &People, cluster: &Cluster, url: &str) -> Result<(), ApiError> {
+    let provider = CreateOpenIDConnectProviderInput {
+        url: text(url),
+        client_id_list: Some(vec![AUDIENCE.to_owned()]),
+        keys: Some(cluster.jwks()),
+        token_issuer: text(ISSUER),
+        ..Default::default()
+    };
+    people.world.write::<CreateOpenIDConnectProvider>(provider).await.map(drop)
+}
+
+/// A role for the service account as these providers know it.
+fn role(people: &People, name: &str, providers: &[&str]) {
+    let allow = |provider: &&str| {
+        json!({
+            "Effect": "Allow", "Action": "sts:AssumeRoleWithWebIdentity",
+            "Principal": {"Federated": format!("arn:aws:iam::123456789012:oidc-provider/{provider}")},
+            "Condition": {"StringEquals": {format!("{provider}:sub"): SUBJECT}},
+        })
+    };
+    let statements: Vec<_> = providers.iter().map(allow).collect();
+    let new = state::NewRole {
+        id: id(IdentityKind::Role, name.as_bytes()[0]),
+        name: RoleName::parse(name).unwrap(),
+        path: IamPath::root(),
+        trust: json!({"Version": "2012-10-17", "Statement": statements}).to_string().into(),
+        description: None,
+        max_session_secs: 3_600,
+        boundary: None,
+        tags: Vec::new(),
+    };
+    people.change(IdentityChange::CreateRole(new)).unwrap();
+}
+
+async fn assume(people: &People, cluster: &Cluster, role: &str, credential: Credential) -> Result<String, ApiError> {
+    let input = AssumeRoleWithWebIdentityInput {
+        role_arn: Some(format!("arn:aws:iam::123456789012:role/{role}")),
+        role_session_name: text("pod-1"),
+        web_identity_token: Some(cluster.token()),
+        ..Default::default()
+    };
+    let begun = people.world.door.assume_role_with_web_identity(&caller(credential, "us-east-1"), input).await;
+    begun.map(|begun| begun.output.provider.rsplit('/').next().unwrap_or_default().to_owned())
+}
+
+#[tokio::test]
+async fn no_cluster_takes_the_place_of_another_with_the_same_issuer() {
+    let people = People::new();
+    let [west, east, stranger] = ["west", "east", "stranger"].map(Cluster::new);
+    provide(&people, &west, ISSUER).await.unwrap();
+    assert_eq!(provide(&people, &east, ISSUER).await.unwrap_err().code, ErrorCode::EntityAlreadyExists);
+    provide(&people, &east, "https://east.example").await.unwrap();
+    // One that gives the keys of another cluster as its own.
+    provide(&people, &west, "https://a.example").await.unwrap();
+    let default = "kubernetes.default.svc.cluster.local";
+    role(&people, "western", &[default]);
+    role(&people, "eastern", &["east.example"]);
+    role(&people, "shared", &[default, "east.example"]);
+
+    for (cluster, role, expected) in [
+        (&west, "western", Ok(default)),
+        (&east, "eastern", Ok("east.example")),
+        (&west, "shared", Ok(default)),
+        (&east, "shared", Ok("east.example")),
+        (&east, "western", Err(ErrorCode::AccessDenied)),
+        (&west, "eastern", Err(ErrorCode::AccessDenied)),
+        (&stranger, "shared", Err(ErrorCode::InvalidIdentityToken)),
+    ] {
+        let begun = assume(&people, cluster, role, Credential::Nothing).await.map_err(|error| error.code);
+        assert_eq!(begun.as_deref(), expected.as_deref(), "{} {role}", cluster.0);
+    }
+}
+
+#[tokio::test]
+async fn a_session_is_not_begun_with_a_certificate_that_would_make_it_worthless() {
+    const URI: &str = "spiffe://corp/billing";
+    let people = People::new();
+    let west = Cluster::new("west");
+    provide(&people, &west, ISSUER).await.unwrap();
+    role(&people, "western", &["kubernetes.default.svc.cluster.local"]);
+    let refused = assume(&people, &west, "western", certificate(URI)).await.unwrap_err();
+    assert_eq!(refused.code, ErrorCode::UnrecognizedClient);
+    let command = format!("`conclave iam bind-certificate --certificate-uri {URI} --user-name NAME`");
+    assert!(refused.message.contains(&command), "{refused}");
+
+    let bound = BindCertificateInput { certificate_uri: text(URI), user_name: text("ann"), ..Default::default() };
+    people.world.write::<BindCertificate>(bound).await.unwrap();
+    assume(&people, &west, "western", certificate(URI)).await.unwrap();
+}

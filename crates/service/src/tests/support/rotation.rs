@@ -1,0 +1,384 @@
+//! Nodes that lead in turns, with a rotator that does as it is told and a database that remembers.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use consensus::{NoQuorum, Proposal, ProposeError, Published, Receipt, StaleState};
+use rotation::{Answering, Failure, Invocation, Rotator, Step, Store, Which};
+use state::{RotationJob, RotationResult, Secret, State};
+use types::{Namespace, SecretArn, SecretId, Timestamp, VersionId};
+
+use super::world::{Cluster, World, home, text, token};
+use crate::pipeline::Door;
+use crate::pipeline::audit::rotation_event::RotationEvent;
+use crate::pipeline::audit::{Record, Recorder};
+use crate::pipeline::consistency::RelaxedReads;
+use crate::pipeline::replicated::Replicated;
+use crate::pipeline::throttle::ServiceLimits;
+use crate::rotation::RotationSettings;
+use crate::rotation::functions::{Function, RotationFunctions};
+use crate::rotation::messages::{RetryRotationInput, RollBackRotationInput};
+use crate::rotation::progress::{RetryRotation, RollBackRotation};
+use crate::rotation::rotate_secret::{CancelRotateSecret, RotateSecret};
+use crate::rotation::runtime::RotationState;
+use crate::secrets::UpdateSecretVersionStage;
+use crate::secrets::messages::{
+    CancelRotateSecretInput, RotateSecretInput, RotationRulesInput, UpdateSecretVersionStageInput,
+};
+use crate::startup::new_pipeline;
+
+const FUNCTION: &str = "arn:aws:lambda:us-east-1:123456789012:function:scripted";
+/// Longest time of a step.
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(20);
+
+/// The leading node and its term.
+pub(crate) type Leader = Arc<Mutex<(u64, u64)>>;
+
+/// A node of the cluster.
+#[derive(Clone)]
+struct Member {
+    cluster: Arc<Cluster>,
+    leader: Leader,
+    id: u64,
+}
+
+impl Replicated for Member {
+    fn local_state(&self) -> Arc<Published> {
+        self.cluster.local_state()
+    }
+
+    fn leading_term(&self) -> Option<u64> {
+        let (leader, term) = *self.leader.lock().unwrap();
+        (leader == self.id).then_some(term)
+    }
+
+    async fn read_barrier(&self, deadline: Instant) -> Result<Arc<Published>, NoQuorum> {
+        self.cluster.read_barrier(deadline).await
+    }
+
+    async fn read_stale(&self, max_age: Duration, deadline: Instant) -> Result<StaleState, NoQuorum> {
+        self.cluster.read_stale(max_age, deadline).await
+    }
+
+    async fn agreed_time(&self) -> Option<Timestamp> {
+        self.cluster.agreed_time().await
+    }
+
+    async fn propose(&self, proposal: Proposal, deadline: Instant) -> Result<Receipt, ProposeError> {
+        self.cluster.propose(proposal, deadline).await
+    }
+}
+
+/// The reaction of the rotator to its next step.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Act {
+    Fail,
+    Crash,
+    /// The rotator never answers, and has done nothing.
+    HangBefore,
+    /// The rotator never answers, and has done everything.
+    HangAfter,
+    /// Another node leads before it answers.
+    LoseLeadership,
+    /// After it, what a former leader had sent to the database takes effect.
+    LateStatement,
+}
+
+/// A rotator with its databases, one a secret, of which only the passwords are of interest.
+#[derive(Default)]
+pub(crate) struct Scripted {
+    leader: Leader,
+    /// `v1` where none was set.
+    passwords: Mutex<BTreeMap<SecretArn, Vec<u8>>>,
+    script: Mutex<VecDeque<(Step, Act)>>,
+    pub(crate) calls: Mutex<Vec<(Step, VersionId)>>,
+}
+
+impl std::fmt::Debug for Scripted {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Scripted")
+    }
+}
+
+impl Scripted {
+    pub(crate) fn then(&self, step: Step, act: Act) {
+        self.script.lock().unwrap().push_back((step, act));
+    }
+
+    fn act(&self, step: Step) -> Option<Act> {
+        let mut script = self.script.lock().unwrap();
+        script.pop_front_if(|(of, _)| *of == step).map(|(_, act)| act)
+    }
+
+    pub(crate) fn password(&self, secret: &SecretArn) -> Vec<u8> {
+        self.passwords.lock().unwrap().get(secret).cloned().unwrap_or_else(|| b"v1".to_vec())
+    }
+
+    pub(crate) fn set_password(&self, secret: &SecretArn, password: &[u8]) {
+        self.passwords.lock().unwrap().insert(secret.clone(), password.to_vec());
+    }
+
+    pub(crate) fn steps(&self) -> Vec<Step> {
+        self.calls.lock().unwrap().iter().map(|(step, _)| *step).collect()
+    }
+
+    /// As a rotator for single users does it.
+    async fn work(&self, step: Step, secret: &SecretArn, store: &dyn Store) -> Result<(), Failure> {
+        let value = async |which| store.value(which).await.map(|value| value.map(|it| it.expose_secret().to_vec()));
+        let pending = value(Which::Pending).await?;
+        match step {
+            Step::CreateSecret if pending.is_some() => Ok(()),
+            Step::CreateSecret => store.put_pending(store.random_password(20, "/@\"'\\").await?).await,
+            Step::SetSecret => {
+                let pending = pending.ok_or_else(|| Failure::new("no value"))?;
+                let now = self.password(secret);
+                if now == pending {
+                    return Ok(());
+                }
+                let known = [value(Which::Current).await?, value(Which::Previous).await?];
+                if !known.contains(&Some(now)) {
+                    return Err(Failure::new("nobody can log in"));
+                }
+                store.must_lead().await?;
+                self.set_password(secret, &pending);
+                Ok(())
+            }
+            Step::TestSecret if pending == Some(self.password(secret)) => Ok(()),
+            Step::TestSecret => Err(Failure::new("the password is wrong")),
+            Step::FinishSecret => store.finish().await,
+        }
+    }
+}
+
+impl Rotator for Scripted {
+    fn invoke<'a>(&'a self, invocation: &'a Invocation, store: &'a dyn Store) -> Answering<'a, ()> {
+        Box::pin(async move {
+            self.calls.lock().unwrap().push((invocation.step, invocation.token.clone()));
+            let act = self.act(invocation.step);
+            match act {
+                Some(Act::Fail) => return Err(Failure::new("told to fail")),
+                Some(Act::Crash) => panic!("told to crash"),
+                Some(Act::HangBefore) => std::future::pending().await,
+                Some(Act::LoseLeadership) => {
+                    let mut leader = self.leader.lock().unwrap();
+                    *leader = (3 - leader.0, leader.1 + 1);
+                }
+                Some(Act::HangAfter | Act::LateStatement) | None => {}
+            }
+            let done = self.work(invocation.step, &invocation.secret, store).await;
+            if act == Some(Act::LateStatement) {
+                self.set_password(&invocation.secret, b"v1");
+            }
+            if act == Some(Act::HangAfter) { std::future::pending().await } else { done }
+        })
+    }
+}
+
+#[derive(Debug)]
+struct Only(Function);
+
+impl RotationFunctions for Only {
+    fn function(&self, _: &State, namespace: &Namespace, arn: &str) -> Option<Function> {
+        (*namespace == home() && arn == FUNCTION).then(|| self.0.clone())
+    }
+}
+
+#[derive(Default)]
+pub(crate) struct Events(pub(crate) Mutex<Vec<&'static str>>);
+
+impl Recorder for Events {
+    fn record(&self, _: &Record<'_>) {}
+
+    fn rotation(&self, event: &RotationEvent<'_>) {
+        self.0.lock().unwrap().push(event.kind.name());
+    }
+}
+
+/// Two nodes that can lead, and people at a third one.
+pub(crate) struct Stage {
+    pub(crate) world: World,
+    pub(crate) leader: Leader,
+    pub(crate) rotator: Arc<Scripted>,
+    pub(crate) events: Arc<Events>,
+    _nodes: Vec<Arc<Door<Member>>>,
+}
+
+impl Stage {
+    /// The first node leads; there is a secret `a` whose value `v1` is the password of the database.
+    pub(crate) async fn new() -> Self {
+        Self::with_settings(RotationSettings::default()).await
+    }
+
+    pub(crate) async fn with_settings(settings: RotationSettings) -> Self {
+        let mut world = World::new();
+        let leader = Leader::new(Mutex::new((1, 1)));
+        let rotator = Arc::new(Scripted { leader: leader.clone(), ..Scripted::default() });
+        let functions = Arc::new(Only(Function {
+            rotator: rotator.clone(),
+            is_built_in: true,
+            master_secrets: Vec::new(),
+            timeout: TIMEOUT,
+            at_once: 4,
+        }));
+        let events = Arc::new(Events::default());
+        let nodes = [1, 2].map(|id| {
+            let member = Member { cluster: world.cluster.clone(), leader: leader.clone(), id };
+            let (regions, clock) = (world.door.regions.clone(), world.door.clock.clone());
+            let limits = (ServiceLimits::default(), RelaxedReads::default());
+            let mut door =
+                new_pipeline(member, world.barrier.clone(), regions, clock, events.clone(), limits.0, limits.1);
+            door.extensions.insert(RotationState::new(functions.clone()));
+            let door = Arc::new(door);
+            tokio::spawn(crate::rotation::run(Arc::downgrade(&door), settings.clone()));
+            door
+        });
+        world.door.extensions.insert(RotationState::new(functions));
+        world.create("a", Some("v1")).await.unwrap();
+        let stage = Self { world, leader, rotator, events, _nodes: nodes.into() };
+        // The first look of a leader tells of nothing: it is what was before.
+        stage.settle().await;
+        stage
+    }
+
+    pub(crate) fn input(start: &str) -> RotateSecretInput {
+        RotateSecretInput {
+            secret_id: text("a"),
+            client_request_token: text(&token(start)),
+            rotation_lambda_arn: text(FUNCTION),
+            ..RotateSecretInput::default()
+        }
+    }
+
+    pub(crate) async fn rotate(&self, start: &str) {
+        self.world.write::<RotateSecret>(Self::input(start)).await.unwrap();
+    }
+
+    /// Has it rotate every so many days.
+    pub(crate) async fn every(&self, days: i64) {
+        self.schedule(RotationRulesInput { automatically_after_days: Some(days), ..Default::default() }).await;
+    }
+
+    /// Has it rotate in these windows.
+    pub(crate) async fn at(&self, cron: &str) {
+        self.schedule(RotationRulesInput { schedule_expression: text(cron), ..Default::default() }).await;
+    }
+
+    async fn schedule(&self, rules: RotationRulesInput) {
+        let input =
+            RotateSecretInput { rotation_rules: Some(rules), rotate_immediately: Some(false), ..Self::input("rules") };
+        self.world.write::<RotateSecret>(input).await.unwrap();
+        assert_eq!(self.ended().await, RotationResult::Succeeded);
+    }
+
+    /// Has a rotation fail for good when the database has the new password.
+    pub(crate) async fn fail_at_test(&self, start: &str) {
+        (0..4).for_each(|_| self.rotator.then(Step::TestSecret, Act::Fail));
+        self.rotate(start).await;
+        self.fail_for_good().await;
+    }
+
+    /// Lets the time pass until no further try is made.
+    pub(crate) async fn fail_for_good(&self) {
+        for (failures, minutes) in [(1, 1), (2, 5), (3, 25)] {
+            self.until(|job| job.failures == failures).await;
+            self.world.pass_minutes(minutes + 1);
+        }
+        assert_eq!(self.ended().await, RotationResult::Failed);
+    }
+
+    /// Begins a rotation whose first test fails: the database has the new password, and applications get the old one.
+    pub(crate) async fn fail_once(&self, start: &str) {
+        self.rotator.then(Step::TestSecret, Act::Fail);
+        self.rotate(start).await;
+        self.until(|job| job.token.as_str() == token(start) && job.failures == 1).await;
+    }
+
+    /// The same, but the test gets no answer.
+    pub(crate) async fn hang_at_test(&self, start: &str) {
+        self.rotator.then(Step::TestSecret, Act::HangBefore);
+        self.rotate(start).await;
+        self.until(|job| job.token.as_str() == token(start) && job.step == Step::TestSecret).await;
+    }
+
+    pub(crate) async fn cancel(&self) {
+        self.world.write::<CancelRotateSecret>(CancelRotateSecretInput { secret_id: text("a") }).await.unwrap();
+    }
+
+    pub(crate) async fn retry(&self) {
+        self.world.write::<RetryRotation>(RetryRotationInput { secret_id: text("a") }).await.unwrap();
+    }
+
+    pub(crate) async fn roll_back(&self) {
+        self.world.write::<RollBackRotation>(RollBackRotationInput { secret_id: text("a") }).await.unwrap();
+    }
+
+    pub(crate) async fn move_stage(&self, stage: &str, from: Option<&str>, to: Option<&str>) {
+        let input = UpdateSecretVersionStageInput {
+            secret_id: text("a"),
+            version_stage: text(stage),
+            remove_from_version_id: from.map(token),
+            move_to_version_id: to.map(token),
+        };
+        self.world.write::<UpdateSecretVersionStage>(input).await.unwrap();
+    }
+
+    pub(crate) fn secret(&self, name: &str) -> Arc<Secret> {
+        self.world.state().find(&home(), &SecretId::parse(name, &home()).unwrap()).unwrap().clone()
+    }
+
+    pub(crate) fn job(&self) -> Option<RotationJob> {
+        self.world.state().rotation_job(self.secret("a").uid).map(|job| job.as_ref().clone())
+    }
+
+    /// Waits until the last rotation is like that.
+    pub(crate) async fn until(&self, is_so: impl Fn(&RotationJob) -> bool) -> RotationJob {
+        for _ in 0..10_000 {
+            match self.job() {
+                Some(job) if is_so(&job) => return job,
+                _ => tokio::time::sleep(Duration::from_millis(50)).await,
+            }
+        }
+        panic!("the rotation stays {:?}", self.job());
+    }
+
+    /// The result of the last rotation.
+    pub(crate) async fn ended(&self) -> RotationResult {
+        self.until(|job| !job.is_under_way()).await.ended.unwrap().1
+    }
+
+    /// Waits until a rotation has ended like that.
+    pub(crate) async fn ends(&self, result: RotationResult) -> RotationJob {
+        self.until(|job| job.ended.is_some_and(|(_, ended)| ended == result)).await
+    }
+
+    pub(crate) fn arn(&self) -> SecretArn {
+        self.secret("a").arn.clone()
+    }
+
+    pub(crate) fn password(&self) -> Vec<u8> {
+        self.rotator.password(&self.arn())
+    }
+
+    pub(crate) async fn value(&self) -> Vec<u8> {
+        self.world.get("a").await.unwrap().value.plaintext().expose_secret().to_vec()
+    }
+
+    /// Demands that this is the value of the secret, and the password of its database.
+    pub(crate) async fn has(&self, value: &[u8]) {
+        assert_eq!((self.value().await.as_slice(), self.password().as_slice()), (value, value));
+    }
+
+    /// The database and AWSCURRENT agree, and there is one version for each value that the secret ever had.
+    pub(crate) async fn agrees(&self, versions: usize) {
+        assert_eq!(self.value().await, self.password(), "the database has another password");
+        let secret = self.secret("a");
+        assert_eq!(secret.versions.len(), versions);
+        assert_eq!(secret.rotating(), None);
+        assert_eq!(self.world.state().invariants(), Ok(()));
+    }
+
+    pub(crate) async fn settle(&self) {
+        tokio::time::sleep(Duration::from_secs(2)).await;
+    }
+}

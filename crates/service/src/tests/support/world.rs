@@ -1,0 +1,583 @@
+//! A door over a state that "other nodes" can change behind its back.
+
+use std::collections::VecDeque;
+use std::future::Future;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::{Duration, Instant};
+
+use api::{OPERATIONS, Operation, RequestInput};
+use audit::MemoryTrail;
+use consensus::{Clock, NoQuorum, Proposal, ProposeError, Published, Receipt, StaleState};
+use key_service::{Barrier, IdempotencyKey, KeyMaterial, SealedKind};
+use state::{Bootstrap, Command, Envelope, Found, Level, Lineage, Outcome, Record, RecordKey, State, StateBuilder};
+use types::{
+    AccessKeyId, AccountId, ApiError, ClusterId, ErrorCode, IamPath, IdentityKind, KeyId, Namespace, Plaintext,
+    Principal, ProposalId, Region, SecretArn, SecretName, Timestamp, UniqueId, UserName, VersionId,
+};
+
+use crate::pipeline::audit::{Ending, Record as RequestRecord, Recorder};
+use crate::pipeline::caller::{Caller, Credential, SignatureCheck};
+use crate::pipeline::consistency::RelaxedReads;
+use crate::pipeline::replicated::Replicated;
+use crate::pipeline::throttle::ServiceLimits;
+use crate::pipeline::{Door, Read, Write};
+use crate::secrets::messages::{
+    CreateSecretInput, CreateSecretOutput, DeleteSecretInput, DeleteSecretOutput, DescribeSecretInput,
+    GetSecretValueInput, GetSecretValueOutput, PutSecretValueInput, PutSecretValueOutput, SecretDescription,
+};
+use crate::secrets::{CreateSecret, DeleteSecret, DescribeSecret, GetSecretValue, PutSecretValue};
+use crate::startup::new_pipeline;
+
+pub(crate) const ROOT_URI: &str = "urn:conclave:user/root";
+pub(crate) const ACCESS_KEY: &str = "AKIAROOT";
+pub(crate) const ACCESS_KEY_SECRET: &[u8] = b"the secret half";
+pub(crate) const START: Timestamp = Timestamp::from_millis(1_727_176_691_830);
+
+/// Age that this node's data claims to have.
+pub(crate) const AGE: Duration = Duration::from_secs(5);
+
+const DAY_MS: u64 = 86_400_000;
+
+/// The day that is so many after the first one.
+pub(crate) fn day(days: u64) -> Timestamp {
+    Timestamp::from_millis(START.start_of_day().as_millis() + days * DAY_MS)
+}
+
+pub(crate) fn account() -> AccountId {
+    "123456789012".parse().unwrap()
+}
+
+pub(crate) fn region(text: &str) -> Region {
+    Region::parse(text).unwrap()
+}
+
+pub(crate) fn home() -> Namespace {
+    Namespace { account: account(), region: region("us-east-1") }
+}
+
+/// A token of legal length that begins with `start`.
+pub(crate) fn token(start: &str) -> String {
+    format!("{start:-<36}")
+}
+
+pub(crate) fn text(text: &str) -> Option<String> {
+    Some(text.to_owned())
+}
+
+/// The operation of an input.
+pub(crate) fn operation<I: RequestInput>() -> &'static Operation {
+    &OPERATIONS[I::OPERATION]
+}
+
+pub(crate) fn bytes(value: &str) -> Option<Plaintext> {
+    Some(Plaintext::new(value.as_bytes().to_vec()))
+}
+
+/// The cluster: what is committed, and how much of that this node has.
+#[derive(Default)]
+pub(crate) struct Cluster {
+    replication: Mutex<Replication>,
+    /// Proposals wait while it is held.
+    log: tokio::sync::Mutex<()>,
+}
+
+type Change = Box<dyn FnOnce(&mut Replication) + Send>;
+
+pub(crate) struct Replication {
+    committed: Arc<Published>,
+    local: Arc<Published>,
+    lags: bool,
+    quorum: bool,
+    fate_unknown: bool,
+    /// Time of the leader's clock after the first day.
+    elapsed_ms: u64,
+    /// Time by which the leading node's clock is ahead.
+    ahead_ms: u64,
+    before_proposals: VecDeque<Change>,
+    pub(crate) proposals: usize,
+}
+
+impl Default for Replication {
+    fn default() -> Self {
+        let empty = Arc::new(Published::new(State::default(), 0));
+        Self {
+            committed: empty.clone(),
+            local: empty,
+            lags: false,
+            quorum: true,
+            fate_unknown: false,
+            elapsed_ms: 0,
+            ahead_ms: 0,
+            before_proposals: VecDeque::new(),
+            proposals: 0,
+        }
+    }
+}
+
+impl Replication {
+    fn publish(&mut self, state: State, applied_index: u64) {
+        self.committed = Arc::new(self.committed.followed_by(state, applied_index));
+        if !self.lags {
+            self.local = self.committed.clone();
+        }
+    }
+
+    /// Makes an earlier state the committed one again.
+    pub(crate) fn rewind(&mut self, state: State) {
+        self.publish(state, self.next_index());
+    }
+
+    pub(crate) fn committed_state(&self) -> State {
+        self.committed.state.clone()
+    }
+
+    /// Commits a command of another node, decided on what is committed.
+    pub(crate) fn commit(&mut self, command: Command) -> Outcome {
+        let decided_at = self.committed.applied_index;
+        let principal = Principal::Root(account());
+        self.apply(Proposal { id: ProposalId(key_service::random()), principal, decided_at, command }).outcome
+    }
+
+    pub(crate) const fn lose_quorum(&mut self) {
+        self.quorum = false;
+    }
+
+    /// Replaces records of the committed state.
+    pub(crate) fn rewrite(&mut self, change: impl Fn(Record) -> Record) {
+        let mut builder = StateBuilder::default();
+        for (key, record) in self.committed.state.records().collect::<Vec<(RecordKey, Record)>>() {
+            builder.push(key, change(record)).unwrap();
+        }
+        let next = self.committed.applied_index + 1;
+        self.publish(builder.finish().unwrap(), next);
+    }
+
+    /// Begins another life with what is committed, as a restore does.
+    pub(crate) fn found(&mut self) {
+        let found = Found {
+            lineage: Lineage(key_service::random()),
+            at: START,
+            from_index: self.committed.applied_index,
+            last_epoch: 0,
+            last_index: 0,
+            level: Level::FIRST,
+            former: Vec::new(),
+            keyring: None,
+        };
+        let state = self.committed_state().found(found).unwrap();
+        let index = state.founding().unwrap().index;
+        self.publish(state, index);
+    }
+
+    /// The index that the next command will have.
+    pub(crate) fn next_index(&self) -> u64 {
+        self.committed.applied_index + 1
+    }
+
+    /// The time that the leader will stamp on it.
+    pub(crate) fn next_stamp(&self) -> Timestamp {
+        Timestamp::from_millis(START.as_millis() + self.elapsed_ms + self.ahead_ms + self.next_index() * 1_000)
+    }
+
+    fn apply(&mut self, proposal: Proposal) -> Receipt {
+        let index = self.next_index();
+        let mut state = self.committed.state.clone();
+        let outcome = state.apply(index, Envelope { proposal, stamped: self.next_stamp() });
+        self.publish(state, index);
+        Receipt { index, outcome }
+    }
+}
+
+impl Cluster {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, Replication> {
+        self.replication.lock().unwrap()
+    }
+
+    /// From now on, and for as long as the guard is kept, proposals wait.
+    pub(crate) async fn hold_proposals(&self) -> tokio::sync::MutexGuard<'_, ()> {
+        self.log.lock().await
+    }
+}
+
+impl Replicated for Arc<Cluster> {
+    fn local_state(&self) -> Arc<Published> {
+        self.lock().local.clone()
+    }
+
+    fn leading_term(&self) -> Option<u64> {
+        Some(1)
+    }
+
+    fn read_barrier(&self, _: Instant) -> impl Future<Output = Result<Arc<Published>, NoQuorum>> + Send {
+        let mut replication = self.lock();
+        if replication.quorum {
+            replication.local = replication.committed.clone();
+        }
+        std::future::ready(if replication.quorum { Ok(replication.local.clone()) } else { Err(NoQuorum) })
+    }
+
+    async fn read_stale(&self, max_age: Duration, deadline: Instant) -> Result<StaleState, NoQuorum> {
+        let (local, access_index) = {
+            let replication = self.lock();
+            if !replication.quorum {
+                return Err(NoQuorum);
+            }
+            (replication.local.clone(), replication.committed.access_index)
+        };
+        if local.applied_index >= access_index && max_age >= AGE {
+            return Ok(StaleState { published: local, age: AGE });
+        }
+        let published = self.read_barrier(deadline).await?;
+        Ok(StaleState { published, age: Duration::ZERO })
+    }
+
+    async fn agreed_time(&self) -> Option<Timestamp> {
+        Some(Timestamp::from_millis(START.as_millis() + self.lock().elapsed_ms))
+    }
+
+    async fn propose(&self, proposal: Proposal, _: Instant) -> Result<Receipt, ProposeError> {
+        let _turn = self.log.lock().await;
+        let mut replication = self.lock();
+        replication.proposals += 1;
+        if let Some(change) = replication.before_proposals.pop_front() {
+            change(&mut replication);
+        }
+        match (replication.quorum, replication.fate_unknown) {
+            (false, _) => Err(ProposeError::Unavailable),
+            (true, true) => Err(ProposeError::Unknown),
+            (true, false) => Ok(replication.apply(proposal)),
+        }
+    }
+}
+
+struct FixedClock(AtomicU64);
+
+impl Clock for FixedClock {
+    fn now(&self) -> Timestamp {
+        Timestamp::from_millis(self.0.load(Ordering::Relaxed))
+    }
+}
+
+/// The content of a record, without its lifetimes.
+#[derive(Clone, Debug)]
+pub(crate) struct Seen {
+    pub(crate) operation: &'static str,
+    pub(crate) principal: Option<Principal>,
+    pub(crate) ending: Ending,
+    pub(crate) decided: bool,
+}
+
+#[derive(Default)]
+pub(crate) struct Records(Mutex<Vec<Seen>>);
+
+impl Recorder for Records {
+    fn record(&self, record: &RequestRecord<'_>) {
+        assert_eq!((record.request_id, record.region.as_str().is_empty()), ("request", false));
+        self.0.lock().unwrap().push(Seen {
+            operation: record.action.name(),
+            principal: record.principal.cloned(),
+            ending: record.ending,
+            decided: record.decision.is_some(),
+        });
+    }
+}
+
+/// A signature that was made with `secret`.
+pub(crate) struct Signed {
+    pub(crate) id: AccessKeyId,
+    pub(crate) secret: Vec<u8>,
+    pub(crate) token: Option<String>,
+}
+
+impl SignatureCheck for Signed {
+    fn access_key_id(&self) -> &AccessKeyId {
+        &self.id
+    }
+
+    fn service(&self) -> &str {
+        "secretsmanager"
+    }
+
+    fn verify(&self, secret: Option<(&[u8], u64)>) -> Result<(), ApiError> {
+        match secret {
+            None => Err(ErrorCode::UnrecognizedClient.into()),
+            Some((secret, changed_at)) if secret == self.secret && changed_at > 0 => Ok(()),
+            Some(_) => Err(ErrorCode::InvalidSignature.into()),
+        }
+    }
+
+    fn session_token(&self) -> Option<&str> {
+        self.token.as_deref()
+    }
+}
+
+pub(crate) fn signed(id: &str, secret: &[u8]) -> Credential {
+    let id = AccessKeyId::parse(id).unwrap();
+    Credential::Signature(Arc::new(Signed { id, secret: secret.to_vec(), token: None }))
+}
+
+/// One node's door, and the cluster behind it.
+pub(crate) struct World {
+    pub(crate) cluster: Arc<Cluster>,
+    pub(crate) door: Door<Arc<Cluster>>,
+    pub(crate) barrier: Arc<Barrier>,
+    pub(crate) records: Arc<Records>,
+    pub(crate) trail: Arc<MemoryTrail>,
+    pub(crate) caller: Caller,
+    clock: Arc<FixedClock>,
+}
+
+impl World {
+    /// A cluster that has its root principal and keys.
+    pub(crate) fn new() -> Self {
+        Self::limited(ServiceLimits::default())
+    }
+
+    /// The same, with these limits.
+    pub(crate) fn limited(limits: ServiceLimits) -> Self {
+        let world = Self::with_limits(limits);
+        world.cluster.lock().commit(Command::Bootstrap(bootstrap(&world.barrier))).unwrap();
+        world
+    }
+
+    pub(crate) fn without_bootstrap() -> Self {
+        Self::with_limits(ServiceLimits::default())
+    }
+
+    /// A cluster that has its root principal and keys, sealed under this barrier.
+    pub(crate) fn with_barrier(limits: ServiceLimits, barrier: Arc<Barrier>) -> Self {
+        let world = Self::over(limits, barrier);
+        world.cluster.lock().commit(Command::Bootstrap(bootstrap(&world.barrier))).unwrap();
+        world
+    }
+
+    fn with_limits(limits: ServiceLimits) -> Self {
+        Self::over(limits, Arc::new(Barrier::ephemeral(ClusterId([1; 16]))))
+    }
+
+    fn over(limits: ServiceLimits, barrier: Arc<Barrier>) -> Self {
+        let cluster = Arc::new(Cluster::default());
+        let records = Arc::new(Records::default());
+        let regions = vec![region("us-east-1"), region("eu-central-1")];
+        let clock = Arc::new(FixedClock(AtomicU64::new(START.as_millis())));
+        let reads = RelaxedReads::default();
+        let mut door =
+            new_pipeline(cluster.clone(), barrier.clone(), regions, clock.clone(), records.clone(), limits, reads);
+        let trail = Arc::new(MemoryTrail::default());
+        door.recording.trail = trail.clone();
+        let caller = caller(Credential::Certificate(ROOT_URI.to_owned()), "us-east-1");
+        Self { cluster, door, barrier, records, trail, caller, clock }
+    }
+
+    /// From now on this node gets nothing new before it passes the barrier.
+    pub(crate) fn lag(&self) {
+        self.cluster.lock().lags = true;
+    }
+
+    pub(crate) fn lose_quorum(&self) {
+        self.cluster.lock().lose_quorum();
+    }
+
+    /// Days pass on this node's clock.
+    pub(crate) fn pass_days_here(&self, days: u64) {
+        self.clock.0.fetch_add(days * DAY_MS, Ordering::Relaxed);
+    }
+
+    /// Hours pass on all clocks.
+    pub(crate) fn pass_hours(&self, hours: u64) {
+        self.clock.0.fetch_add(hours * DAY_MS / 24, Ordering::Relaxed);
+        self.cluster.lock().elapsed_ms += hours * DAY_MS / 24;
+    }
+
+    /// Minutes pass on all clocks.
+    pub(crate) fn pass_minutes(&self, minutes: u64) {
+        self.clock.0.fetch_add(minutes * 60_000, Ordering::Relaxed);
+        self.cluster.lock().elapsed_ms += minutes * 60_000;
+    }
+
+    /// Days pass on all clocks.
+    pub(crate) fn pass_days(&self, days: u64) {
+        self.pass_days_here(days);
+        self.cluster.lock().elapsed_ms += days * DAY_MS;
+    }
+
+    /// Sets the clock of every leader ahead by so many days, until it is set to zero.
+    pub(crate) fn set_leader_ahead(&self, days: u64) {
+        self.cluster.lock().ahead_ms = days * DAY_MS;
+    }
+
+    pub(crate) fn lose_answers(&self) {
+        self.cluster.lock().fate_unknown = true;
+    }
+
+    /// Lets another node change something between the next plan and its application.
+    pub(crate) fn before_next_proposal(&self, change: impl FnOnce(&mut Replication) + Send + 'static) {
+        self.cluster.lock().before_proposals.push_back(Box::new(change));
+    }
+
+    pub(crate) fn state(&self) -> State {
+        self.cluster.lock().committed.state.clone()
+    }
+
+    pub(crate) fn seen(&self) -> Vec<Seen> {
+        self.records.0.lock().unwrap().clone()
+    }
+
+    pub(crate) async fn read<U: Read>(&self, input: U::Input) -> Result<U::Output, ApiError> {
+        self.door.read::<U>(&self.caller, input).await.map(|answer| answer.output)
+    }
+
+    pub(crate) async fn write<U: Write>(&self, input: U::Input) -> Result<U::Output, ApiError> {
+        self.door.write::<U>(&self.caller, input).await.map(|answer| answer.output)
+    }
+
+    pub(crate) async fn create(&self, name: &str, value: Option<&str>) -> Result<CreateSecretOutput, ApiError> {
+        self.create_with(name, &token("first"), value).await
+    }
+
+    pub(crate) async fn create_with(
+        &self,
+        name: &str,
+        token: &str,
+        value: Option<&str>,
+    ) -> Result<CreateSecretOutput, ApiError> {
+        let input = CreateSecretInput {
+            name: text(name),
+            client_request_token: text(token),
+            secret_string: value.and_then(bytes),
+            ..CreateSecretInput::default()
+        };
+        self.write::<CreateSecret>(input).await
+    }
+
+    pub(crate) async fn put(
+        &self,
+        id: &str,
+        token: &str,
+        value: &str,
+        stages: &[&str],
+    ) -> Result<PutSecretValueOutput, ApiError> {
+        let stages = (!stages.is_empty()).then(|| stages.iter().map(|&stage| stage.to_owned()).collect());
+        let input = PutSecretValueInput {
+            secret_id: text(id),
+            client_request_token: text(token),
+            secret_string: bytes(value),
+            version_stages: stages,
+            ..PutSecretValueInput::default()
+        };
+        self.write::<PutSecretValue>(input).await
+    }
+
+    pub(crate) async fn get(&self, id: &str) -> Result<GetSecretValueOutput, ApiError> {
+        self.get_version(id, None, None).await
+    }
+
+    pub(crate) async fn get_version(
+        &self,
+        id: &str,
+        version: Option<&str>,
+        stage: Option<&str>,
+    ) -> Result<GetSecretValueOutput, ApiError> {
+        let input = GetSecretValueInput {
+            secret_id: text(id),
+            version_id: version.and_then(text),
+            version_stage: stage.and_then(text),
+        };
+        self.read::<GetSecretValue>(input).await
+    }
+
+    pub(crate) async fn describe(&self, id: &str) -> Result<SecretDescription, ApiError> {
+        self.read::<DescribeSecret>(DescribeSecretInput { secret_id: text(id) }).await
+    }
+
+    pub(crate) async fn delete(&self, id: &str, days: Option<i64>) -> Result<DeleteSecretOutput, ApiError> {
+        let input =
+            DeleteSecretInput { secret_id: text(id), recovery_window_in_days: days, ..DeleteSecretInput::default() };
+        self.write::<DeleteSecret>(input).await
+    }
+
+    pub(crate) async fn force_delete(&self, id: &str) -> Result<DeleteSecretOutput, ApiError> {
+        let input = DeleteSecretInput {
+            secret_id: text(id),
+            force_delete_without_recovery: Some(true),
+            ..DeleteSecretInput::default()
+        };
+        self.write::<DeleteSecret>(input).await
+    }
+}
+
+pub(crate) fn caller(credential: Credential, region_text: &str) -> Caller {
+    Caller {
+        credential,
+        region: region(region_text),
+        consistency: None,
+        request_id: "request".to_owned(),
+        peer: None,
+        user_agent: None,
+        tls: None,
+        host: None,
+        arrived: Instant::now(),
+        patience: None,
+    }
+}
+
+/// CreateSecret without a value, as another node would commit it.
+pub(crate) fn bare_secret(name: &str) -> Command {
+    let namespace = home();
+    let name = SecretName::parse(name).unwrap();
+    Command::CreateSecret(state::CreateSecret {
+        add_replicas: state::AddReplicas::default(),
+        arn: SecretArn::new(&namespace, &name, "OTHER1"),
+        namespace,
+        name,
+        token: VersionId::parse(&token("other")).unwrap(),
+        description: None,
+        kms_key_id: None,
+        key_alias: None,
+        tags: Vec::new(),
+        value: None,
+    })
+}
+
+pub(crate) fn bootstrap(barrier: &Barrier) -> Bootstrap {
+    let default_key = KeyId([7; 16]);
+    Bootstrap {
+        account: account(),
+        access_key_id: AccessKeyId::parse(ACCESS_KEY).unwrap(),
+        access_key_secret: seal_access_key(barrier, ACCESS_KEY_SECRET),
+        root_certificate_uri: ROOT_URI.into(),
+        idempotency_key: IdempotencyKey::generate().seal(barrier).into(),
+        default_key,
+        default_key_material: KeyMaterial::generate(account(), default_key, 1).seal(barrier).into(),
+        level: Level::NEWEST,
+    }
+}
+
+pub(crate) fn seal_access_key(barrier: &Barrier, secret: &[u8]) -> Arc<[u8]> {
+    seal_named_key(barrier, ACCESS_KEY, secret)
+}
+
+pub(crate) fn seal_named_key(barrier: &Barrier, id: &str, secret: &[u8]) -> Arc<[u8]> {
+    barrier.seal(SealedKind::AccessKeySecret, id.as_bytes(), secret).into()
+}
+
+/// A user of that id who may do nothing, as another node would commit it.
+pub(crate) fn powerless_user(id: UniqueId) -> Command {
+    let (name, path) = (UserName::parse("nobody").unwrap(), IamPath::root());
+    let user = state::NewUser { id, name, path, boundary: None, tags: Vec::new() };
+    Command::ChangeIdentity(state::ChangeIdentity {
+        account: account(),
+        change: state::IdentityChange::CreateUser(user),
+    })
+}
+
+/// The id of a user that the tests make.
+pub(crate) fn user_id() -> UniqueId {
+    UniqueId::new(IdentityKind::User, [b'Z'; 17])
+}
+
+/// A verified client certificate of that URI.
+pub(crate) fn certificate(uri: &str) -> Credential {
+    Credential::Certificate(uri.to_owned())
+}
