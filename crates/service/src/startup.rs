@@ -11,7 +11,7 @@ use crate::admin::backups::BackupState;
 use crate::admin::seal::{KeyCustody, Providers};
 use crate::cloudwatch::Monitor;
 use crate::console::{ConsolePlace, Hashing, Load, Searches};
-use crate::pipeline::Door;
+use crate::pipeline::Pipeline;
 use crate::pipeline::audit::Recorder;
 use crate::pipeline::consistency::RelaxedReads;
 use crate::pipeline::intake::Intake;
@@ -39,21 +39,21 @@ impl Service {
         relaxed_reads: RelaxedReads,
         trail: Arc<dyn Trail>,
     ) -> Self {
-        let mut door = new_pipeline(replica, barrier, regions, clock, recorder, limits, relaxed_reads);
-        door.extensions.insert(Providers::new(custody.clone()));
-        door.is_sealed = Box::new(move || custody.is_sealed());
-        door.recording.trail = trail;
-        door.recording.unsealed();
-        let door = Arc::new(door);
-        let witness = Arc::downgrade(&door);
-        door.replicated.witness_purges(move |purged| {
-            if let Some(door) = witness.upgrade() {
-                door.recording.purged(purged);
+        let mut pipeline = new_pipeline(replica, barrier, regions, clock, recorder, limits, relaxed_reads);
+        pipeline.extensions.insert(Providers::new(custody.clone()));
+        pipeline.is_sealed = Box::new(move || custody.is_sealed());
+        pipeline.recording.trail = trail;
+        pipeline.recording.unsealed();
+        let pipeline = Arc::new(pipeline);
+        let witness = Arc::downgrade(&pipeline);
+        pipeline.replicated.witness_purges(move |purged| {
+            if let Some(pipeline) = witness.upgrade() {
+                pipeline.recording.purged(purged);
             }
         });
-        tasks::spawn(crate::pipeline::audit::keep(Arc::downgrade(&door)));
-        tasks::spawn(crate::kms::maintenance::run(Arc::downgrade(&door)));
-        Self { door, intake: Intake::default() }
+        tasks::spawn(crate::pipeline::audit::keep(Arc::downgrade(&pipeline)));
+        tasks::spawn(crate::kms::maintenance::run(Arc::downgrade(&pipeline)));
+        Self { pipeline, intake: Intake::default() }
     }
 }
 
@@ -66,9 +66,10 @@ pub(crate) fn new_pipeline<R: Replicated + Clone + 'static>(
     recorder: Arc<dyn Recorder>,
     limits: ServiceLimits,
     relaxed_reads: RelaxedReads,
-) -> Door<R> {
-    let mut door = Door::new(replicated.clone(), barrier.clone(), regions, clock, recorder, limits, relaxed_reads);
-    let extensions = &mut door.extensions;
+) -> Pipeline<R> {
+    let mut pipeline =
+        Pipeline::new(replicated.clone(), barrier.clone(), regions, clock, recorder, limits, relaxed_reads);
+    let extensions = &mut pipeline.extensions;
     extensions.insert::<Arc<Touches>>(Touches::new(replicated));
     extensions.insert(DateOrders::default());
     extensions.insert(Arc::<Watchers>::default());
@@ -82,5 +83,5 @@ pub(crate) fn new_pipeline<R: Replicated + Clone + 'static>(
     extensions.insert(Hashing::default());
     extensions.insert(Load::default());
     extensions.insert(Searches::default());
-    door
+    pipeline
 }

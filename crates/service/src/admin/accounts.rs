@@ -10,7 +10,7 @@ use crate::pipeline::audit::administration;
 use crate::pipeline::authorize::Authorized;
 use crate::pipeline::macros::{no_resource, use_case};
 use crate::pipeline::validate::Constraints;
-use crate::pipeline::{Plan, Read, UseCase, View, Write};
+use crate::pipeline::{Plan, Read, RequestContext, UseCase, Write};
 
 /// Accounts of a page where the request does not say, and at most.
 const PAGE: std::ops::RangeInclusive<i64> = 1..=1_000;
@@ -65,18 +65,18 @@ fn parse_create_account(input: CreateAccountInput, _: &Namespace) -> Result<Crea
 }
 
 impl Write for CreateAccount {
-    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
+    fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
         let new = state::NewAccount {
             name: request.name.as_str().into(),
             access_key_id: request.root_key.id.clone(),
-            access_key_secret: request.root_key.seal(view.barrier),
-            root_certificate_uri: root_uri(request.id, view).into(),
+            access_key_secret: request.root_key.seal(ctx.barrier),
+            root_certificate_uri: root_uri(request.id, ctx).into(),
         };
         Ok(change(request.id, AccountChange::Create(new)))
     }
 
-    fn output(applied: Applied, request: &Self::Request, view: &View<'_>) -> Option<Self::Output> {
-        administration(Self::ACTION, view, &request.id.to_string());
+    fn output(applied: Applied, request: &Self::Request, ctx: &RequestContext<'_>) -> Option<Self::Output> {
+        administration(Self::ACTION, ctx, &request.id.to_string());
         (applied == Applied::AccountChanged).then(|| CreateAccountOutput {
             account_id: request.id,
             access_key_id: request.root_key.id.clone(),
@@ -115,8 +115,8 @@ fn parse_list_accounts(input: ListAccountsInput, _: &Namespace) -> Result<ListAc
 }
 
 impl Read for ListAccounts {
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
-        let mut behind = view.state().accounts_after(request.after.as_ref()).peekable();
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
+        let mut behind = ctx.state().accounts_after(request.after.as_ref()).peekable();
         let accounts: Vec<_> = behind.by_ref().take(request.limit).map(|account| described(account)).collect();
         let marker = accounts.last().filter(|_| behind.peek().is_some()).map(|last| last.id.to_string());
         Ok(ListAccountsOutput { accounts, marker })
@@ -147,13 +147,13 @@ fn parse_close_account(input: CloseAccountInput, _: &Namespace) -> Result<CloseA
 impl Write for CloseAccount {
     const ANSWERS_FROM_STATE: bool = true;
 
-    fn plan(request: &Authorized<'_, Self::Request>, _: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
+    fn plan(request: &Authorized<'_, Self::Request>, _: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
         Ok(change(request.id, AccountChange::Close { window_days: request.window_days }))
     }
 
-    fn output(_: Applied, request: &Self::Request, view: &View<'_>) -> Option<Self::Output> {
-        administration(Self::ACTION, view, &request.id.to_string());
-        view.state().account(&request.id).map(|account| described(account))
+    fn output(_: Applied, request: &Self::Request, ctx: &RequestContext<'_>) -> Option<Self::Output> {
+        administration(Self::ACTION, ctx, &request.id.to_string());
+        ctx.state().account(&request.id).map(|account| described(account))
     }
 }
 
@@ -178,13 +178,13 @@ fn parse_reopen_account(input: ReopenAccountInput, _: &Namespace) -> Result<Reop
 impl Write for ReopenAccount {
     const ANSWERS_FROM_STATE: bool = true;
 
-    fn plan(request: &Authorized<'_, Self::Request>, _: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
+    fn plan(request: &Authorized<'_, Self::Request>, _: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
         Ok(change(request.id, AccountChange::Reopen))
     }
 
-    fn output(_: Applied, request: &Self::Request, view: &View<'_>) -> Option<Self::Output> {
-        administration(Self::ACTION, view, &request.id.to_string());
-        view.state().account(&request.id).map(|account| described(account))
+    fn output(_: Applied, request: &Self::Request, ctx: &RequestContext<'_>) -> Option<Self::Output> {
+        administration(Self::ACTION, ctx, &request.id.to_string());
+        ctx.state().account(&request.id).map(|account| described(account))
     }
 }
 
@@ -249,8 +249,8 @@ fn draw_id() -> Option<AccountId> {
 }
 
 /// The URI in a client certificate of the account's root; `operator issue-root` issues one.
-fn root_uri(account: AccountId, view: &View<'_>) -> String {
-    net::ClientIdentity::tenant_root(view.barrier.cluster(), account).uri().to_owned()
+fn root_uri(account: AccountId, ctx: &RequestContext<'_>) -> String {
+    net::ClientIdentity::tenant_root(ctx.barrier.cluster(), account).uri().to_owned()
 }
 
 fn described(account: &Account) -> AccountDescription {

@@ -28,7 +28,7 @@ use key_service::{Barrier, IdempotencyKey, KeyMaterial, SealedKind, TermBounds, 
 use state::{Applied, Authority, Command, Keyring, Reseal, Resealed, SealedKey, SetKeyring, State};
 use types::{NodeId, Principal, ProposalId, Timestamp, limits};
 
-use crate::pipeline::Door;
+use crate::pipeline::Pipeline;
 use crate::pipeline::replicated::Replicated;
 use crate::service::Service;
 
@@ -110,7 +110,7 @@ impl Service {
         grace: Option<Duration>,
     ) -> Arc<TermsHealth> {
         let health = Arc::<TermsHealth>::default();
-        tasks::spawn(run(Arc::downgrade(&self.door), Turns::new(keeper, bounds, grace, health.clone())));
+        tasks::spawn(run(Arc::downgrade(&self.pipeline), Turns::new(keeper, bounds, grace, health.clone())));
         health
     }
 }
@@ -142,14 +142,14 @@ impl Members for Replica {
     }
 }
 
-async fn run(door: Weak<Door<Replica>>, mut turns: Turns) {
+async fn run(pipeline: Weak<Pipeline<Replica>>, mut turns: Turns) {
     // To know what a term has sealed, all members are asked, and they read their logs for that.
     let look_every = if turns.grace.is_some() { LOOK_EVERY } else { LOOK_RARELY };
     let mut pause = LOOK_EVERY;
     loop {
         tokio::time::sleep(pause).await;
-        let Some(door) = door.upgrade() else { return };
-        pause = if Box::pin(turns.take(&door)).await { PAUSE } else { look_every };
+        let Some(pipeline) = pipeline.upgrade() else { return };
+        pause = if Box::pin(turns.take(&pipeline)).await { PAUSE } else { look_every };
     }
 }
 
@@ -181,13 +181,13 @@ impl Turns {
     }
 
     /// Takes one step, if one is due and this node leads. Returns whether there may be another one at once.
-    pub(crate) async fn take<R: Replicated + Members>(&mut self, door: &Door<R>) -> bool {
-        let Some(raft_term) = door.replicated.leads_in() else {
+    pub(crate) async fn take<R: Replicated + Members>(&mut self, pipeline: &Pipeline<R>) -> bool {
+        let Some(raft_term) = pipeline.replicated.leads_in() else {
             self.fence = None;
             self.health.overdue.store(false, Ordering::Relaxed);
             return false;
         };
-        match self.step(door, raft_term).await {
+        match self.step(pipeline, raft_term).await {
             Ok(goes_on) => goes_on,
             Err(why) => {
                 tracing::warn!(why, "work on the barrier terms has to wait");
@@ -196,8 +196,8 @@ impl Turns {
         }
     }
 
-    async fn step<R: Replicated + Members>(&mut self, door: &Door<R>, raft_term: u64) -> Result<bool, String> {
-        let published = door.replicated.local_state();
+    async fn step<R: Replicated + Members>(&mut self, pipeline: &Pipeline<R>, raft_term: u64) -> Result<bool, String> {
+        let published = pipeline.replicated.local_state();
         if published.state.cluster().is_none() {
             return Ok(false);
         }
@@ -208,13 +208,13 @@ impl Turns {
             let current = current.clone();
             move |keeper| keeper.terms(current.as_deref())
         });
-        let (terms, members) = (terms.await?, door.replicated.holdings().await);
-        if let Some(due) = self.bounds.due(terms.created, records(&members, terms.newest), door.clock.now()) {
+        let (terms, members) = (terms.await?, pipeline.replicated.holdings().await);
+        if let Some(due) = self.bounds.due(terms.created, records(&members, terms.newest), pipeline.clock.now()) {
             let prepared = self.ask(move |keeper| keeper.rotate(current.as_deref())).await;
             self.health.overdue.store(prepared.is_err(), Ordering::Relaxed);
             match prepared {
                 Ok(prepared) => {
-                    set_keyring(door, made_of, prepared, false).await?;
+                    set_keyring(pipeline, made_of, prepared, false).await?;
                     tracing::info!(?due, after = terms.newest, "a new barrier term begins");
                     return Ok(true);
                 }
@@ -225,25 +225,25 @@ impl Turns {
             self.health.overdue.store(false, Ordering::Relaxed);
         }
         // Tokens of sessions are sealed too, and there is no list of them.
-        let is_settled = |grace| terms.created.is_none_or(|at| door.clock.now().since(at) >= grace);
+        let is_settled = |grace| terms.created.is_none_or(|at| pipeline.clock.now().since(at) >= grace);
         if !self.grace.is_some_and(is_settled) || terms.oldest == terms.newest {
             self.fence = None;
             return Ok(false);
         }
-        self.retire(door, raft_term, terms, &members).await
+        self.retire(pipeline, raft_term, terms, &members).await
     }
 
     /// The next step on the way to the end of the older terms.
     async fn retire<R: Replicated + Members>(
         &mut self,
-        door: &Door<R>,
+        pipeline: &Pipeline<R>,
         raft_term: u64,
         terms: Terms,
         members: &BTreeMap<NodeId, Result<Holdings, String>>,
     ) -> Result<bool, String> {
-        let published = door.replicated.local_state();
-        if let Some(reseal) = next_reseal(&published.state, door.barrier(), terms.newest)? {
-            let applied = propose(door, published.applied_index, Command::Reseal(reseal)).await?;
+        let published = pipeline.replicated.local_state();
+        if let Some(reseal) = next_reseal(&published.state, pipeline.barrier(), terms.newest)? {
+            let applied = propose(pipeline, published.applied_index, Command::Reseal(reseal)).await?;
             return Ok(applied == Applied::Resealed);
         }
         drop(published);
@@ -261,9 +261,9 @@ impl Turns {
         let same = |fence: &Fence| (fence.newest, fence.raft_term) == (terms.newest, raft_term);
         let Some(fence) = self.fence.filter(same) else {
             let deadline = Instant::now() + BARRIER_TIME;
-            let passed = door.replicated.read_barrier(deadline).await.map_err(|error| error.to_string())?;
+            let passed = pipeline.replicated.read_barrier(deadline).await.map_err(|error| error.to_string())?;
             // Led in the same term before and after, so what is committed now was committed in it.
-            if door.replicated.leads_in() == Some(raft_term) {
+            if pipeline.replicated.leads_in() == Some(raft_term) {
                 self.fence = Some(Fence { newest: terms.newest, raft_term, index: passed.applied_index });
             }
             return Ok(true);
@@ -271,13 +271,17 @@ impl Turns {
         let is_old =
             |said: &Holdings| said.oldest_term < terms.newest || said.purged < fence.index || said.is_receiving;
         if let Some((member, _)) = holdings.iter().find(|(_, said)| is_old(said)) {
-            door.replicated.compact(*member).await.map_err(|why| format!("member {member} is not compacted: {why}"))?;
+            pipeline
+                .replicated
+                .compact(*member)
+                .await
+                .map_err(|why| format!("member {member} is not compacted: {why}"))?;
             return Ok(true);
         }
-        let published = door.replicated.local_state();
+        let published = pipeline.replicated.local_state();
         let current = published.state.keyring().cloned();
         let left = self.ask(move |keeper| keeper.retire(current.as_deref(), terms.newest)).await?;
-        set_keyring(door, MadeOf::of(&published), left, true).await?;
+        set_keyring(pipeline, MadeOf::of(&published), left, true).await?;
         tracing::info!(before = terms.newest, "older barrier terms are retired");
         self.fence = None;
         Ok(false)
@@ -309,14 +313,14 @@ impl MadeOf {
 
 /// Puts a new keyring in the place of the one that it was made of.
 async fn set_keyring<R: Replicated>(
-    door: &Door<R>,
+    pipeline: &Pipeline<R>,
     made_of: MadeOf,
     changed: ChangedTerms,
     retires: bool,
 ) -> Result<(), String> {
     let ChangedTerms { sealed, terms } = changed;
     let set = SetKeyring { revision: made_of.revision + 1, sealed: sealed.into(), terms: terms.into(), retires };
-    propose(door, made_of.index, Command::SetKeyring(set)).await.map(drop)
+    propose(pipeline, made_of.index, Command::SetKeyring(set)).await.map(drop)
 }
 
 /// Records that the members have sealed under a term. A member that does not say counts as the busiest of those that
@@ -392,10 +396,10 @@ fn resealed(state: &State, from: &Barrier, to: &Barrier, key: &SealedKey, sealed
     }
 }
 
-async fn propose<R: Replicated>(door: &Door<R>, decided_at: u64, command: Command) -> Result<Applied, String> {
+async fn propose<R: Replicated>(pipeline: &Pipeline<R>, decided_at: u64, command: Command) -> Result<Applied, String> {
     let (kind, id) = (command.kind(), ProposalId::new(decided_at, key_service::random()));
     let proposal = Proposal { id, principal: Principal::System, decided_at, command };
-    let receipt = door.replicated.propose(proposal, Instant::now() + limits::REQUEST_DEADLINE).await;
+    let receipt = pipeline.replicated.propose(proposal, Instant::now() + limits::REQUEST_DEADLINE).await;
     let receipt = receipt.map_err(|error| format!("{kind}: {error}"))?;
     receipt.outcome.map_err(|refusal| format!("{kind}: {refusal:?}"))
 }

@@ -21,7 +21,7 @@ use types::{ApiError, ErrorCode, Namespace, NodeId, Timestamp, limits};
 use crate::pipeline::audit::administration;
 use crate::pipeline::authorize::Authorized;
 use crate::pipeline::macros::{no_resource, use_case};
-use crate::pipeline::{Plan, Read, UseCase, View, Write};
+use crate::pipeline::{Plan, Read, RequestContext, UseCase, Write};
 
 /// The certificates of all members.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -112,8 +112,8 @@ use_case! {
 }
 
 impl Read for ListCertificates {
-    async fn act(_: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
-        let state = view.state();
+    async fn act(_: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
+        let state = ctx.state();
         let change = Command::SetAuthorities(SetAuthorities { authorities: Vec::new() });
         if let Err(state::Refusal::Api(error)) = state.must_allow(&change) {
             return Err(error);
@@ -128,7 +128,7 @@ impl Read for ListCertificates {
         clients.dedup_by(|next, one| next.name == one.name);
         Ok(ListCertificatesOutput {
             certificates: state.node_certificates().flat_map(of_node).collect(),
-            authorities: ROLES.into_iter().filter_map(|role| status(view, role)).collect(),
+            authorities: ROLES.into_iter().filter_map(|role| status(ctx, role)).collect(),
             clients,
         })
     }
@@ -138,10 +138,10 @@ fn certificate(node: NodeId, kind: &'static str, note: &CertificateNote) -> Node
     NodeCertificate { node, kind, ends: note.ends, renews: note.renews, path: note.path.to_string() }
 }
 
-fn status(view: &View<'_>, role: AuthorityRole) -> Option<AuthorityStatus> {
-    let state = view.state();
+fn status(ctx: &RequestContext<'_>, role: AuthorityRole) -> Option<AuthorityStatus> {
+    let state = ctx.state();
     let authority = state.authority(role)?;
-    let waits_for: BTreeSet<NodeId> = state.lacks_certificate_of(role).chain(unreported(view, role)).collect();
+    let waits_for: BTreeSet<NodeId> = state.lacks_certificate_of(role).chain(unreported(ctx, role)).collect();
     Some(AuthorityStatus {
         role: role.name(),
         number: authority.number,
@@ -156,10 +156,10 @@ fn status(view: &View<'_>, role: AuthorityRole) -> Option<AuthorityStatus> {
 ///
 /// A report from before the state had its CAs does not count for server certificates: it lists every certificate as
 /// external, which needs no CA of the cluster. A node certificate is never external, so that identifies such a report.
-fn unreported(view: &View<'_>, role: AuthorityRole) -> Vec<NodeId> {
-    let state = view.state();
+fn unreported(ctx: &RequestContext<'_>, role: AuthorityRole) -> Vec<NodeId> {
+    let state = ctx.state();
     let may_be_outdated = role == AuthorityRole::Server && state.authority(AuthorityRole::Node).is_some();
-    let mut members = view.members.ids();
+    let mut members = ctx.members.ids();
     members.extend(state.node_certificates().map(|report| report.node));
     members.retain(|node| {
         // `apply` checks the reports of registered nodes only, and a report can arrive before the registration.
@@ -170,10 +170,10 @@ fn unreported(view: &View<'_>, role: AuthorityRole) -> Vec<NodeId> {
 }
 
 /// Rejects a change that is safe only if every member's certificates are known.
-fn must_have_all_reports(view: &View<'_>, role: AuthorityRole) -> Result<(), ApiError> {
-    match unreported(view, role).first() {
+fn must_have_all_reports(ctx: &RequestContext<'_>, role: AuthorityRole) -> Result<(), ApiError> {
+    match unreported(ctx, role).first() {
         Some(node) => Err(not_reported(&format!("Node {node} has not"))),
-        None if view.state().node_certificates().next().is_none() => Err(not_reported("No node has")),
+        None if ctx.state().node_certificates().next().is_none() => Err(not_reported("No node has")),
         None => Ok(()),
     }
 }
@@ -209,8 +209,8 @@ fn parse_set_authority(input: SetAuthorityInput, _: &Namespace) -> Result<SetAut
 }
 
 impl Write for SetAuthority {
-    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
-        let (role, authority, state) = (request.role, &request.authority, view.state());
+    fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        let (role, authority, state) = (request.role, &request.authority, ctx.state());
         let (certificate, key) = authority.to_pem();
         let known = state.authority(role);
         if known.is_some_and(|known| *known.certificate == *certificate) {
@@ -220,19 +220,19 @@ impl Write for SetAuthority {
         let number = known.map_or(1, |known| known.number.saturating_add(1));
         let by_former = match known {
             None => {
-                must_have_signed_nodes(view, role, certificate)?;
+                must_have_signed_nodes(ctx, role, certificate)?;
                 None
             }
-            Some(_) => Some(certified_by_present(view, role, authority)?.into()),
+            Some(_) => Some(certified_by_present(ctx, role, authority)?.into()),
         };
         let name = Authority::key_name(role, number);
-        let key = view.barrier.seal(SealedKind::AuthorityKey, name.as_bytes(), key.expose_secret().as_bytes());
+        let key = ctx.barrier.seal(SealedKind::AuthorityKey, name.as_bytes(), key.expose_secret().as_bytes());
         let new = NewAuthority { role, number, certificate: certificate.into(), key: key.into(), by_former };
         Ok(Plan::Propose(Command::SetAuthorities(SetAuthorities { authorities: vec![new] })))
     }
 
-    fn output(_: Applied, request: &Self::Request, view: &View<'_>) -> Option<Self::Output> {
-        administration(Self::ACTION, view, request.role.name());
+    fn output(_: Applied, request: &Self::Request, ctx: &RequestContext<'_>) -> Option<Self::Output> {
+        administration(Self::ACTION, ctx, request.role.name());
         Some(())
     }
 }
@@ -248,12 +248,12 @@ fn must_make_no_clients(state: &State, certificate: &str) -> Result<(), ApiError
 }
 
 /// Refuses a first authority of nodes that is not theirs: the members would not know each other any more.
-fn must_have_signed_nodes(view: &View<'_>, role: AuthorityRole, certificate: &str) -> Result<(), ApiError> {
+fn must_have_signed_nodes(ctx: &RequestContext<'_>, role: AuthorityRole, certificate: &str) -> Result<(), ApiError> {
     if role == AuthorityRole::Server {
         return Ok(());
     }
-    must_have_all_reports(view, role)?;
-    let state = view.state();
+    must_have_all_reports(ctx, role)?;
+    let state = ctx.state();
     let is_theirs = |node| state.certificates_of(node).is_some_and(|known| *known.node_authority == *certificate);
     if state.nodes().all(is_theirs) {
         return Ok(());
@@ -265,12 +265,12 @@ fn must_have_signed_nodes(view: &View<'_>, role: AuthorityRole, certificate: &st
 
 /// The new authority's certificate by the one that it follows.
 fn certified_by_present(
-    view: &View<'_>,
+    ctx: &RequestContext<'_>,
     role: AuthorityRole,
     authority: &CertificateAuthority,
 ) -> Result<String, ApiError> {
-    let now = UNIX_EPOCH + Duration::from_millis(view.now.as_millis());
-    let opened = OpenedAuthority::open(view.state(), view.barrier, role);
+    let now = UNIX_EPOCH + Duration::from_millis(ctx.now.as_millis());
+    let opened = OpenedAuthority::open(ctx.state(), ctx.barrier, role);
     let certified = opened.and_then(|present| Ok(present.authority().certify(authority, now)?));
     certified.map_err(|error| {
         let (error, role) = (&error as &dyn std::error::Error, role.name());
@@ -292,17 +292,17 @@ use_case! {
 }
 
 impl Write for DropAuthority {
-    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
+    fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
         let role = request.role;
-        let Some(authority) = view.state().authority(role).filter(|authority| authority.former.is_some()) else {
+        let Some(authority) = ctx.state().authority(role).filter(|authority| authority.former.is_some()) else {
             return Ok(Plan::Answer(()));
         };
-        must_have_all_reports(view, role)?;
+        must_have_all_reports(ctx, role)?;
         Ok(Plan::Propose(Command::DropAuthority(state::DropAuthority { role, number: authority.number })))
     }
 
-    fn output(_: Applied, request: &Self::Request, view: &View<'_>) -> Option<Self::Output> {
-        administration(Self::ACTION, view, request.role.name());
+    fn output(_: Applied, request: &Self::Request, ctx: &RequestContext<'_>) -> Option<Self::Output> {
+        administration(Self::ACTION, ctx, request.role.name());
         Some(())
     }
 }
@@ -332,9 +332,9 @@ fn parse_set_client_authority(
 }
 
 impl Write for SetClientAuthority {
-    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
+    fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
         let (certificate, trusted) = (request.certificate.as_str(), request.trusted);
-        let state = view.state();
+        let state = ctx.state();
         if trusted && ROLES.into_iter().any(|role| signs_for(state, role, certificate)) {
             let message = "This authority signs certificates of the cluster itself. Clients need one of their own.";
             return Err(ApiError::new(ErrorCode::InvalidRequest, message));
@@ -346,8 +346,8 @@ impl Write for SetClientAuthority {
         Ok(Plan::Propose(Command::ChangeClientAuthority(ChangeClientAuthority { certificate, trusted })))
     }
 
-    fn output(_: Applied, request: &Self::Request, view: &View<'_>) -> Option<Self::Output> {
-        administration(Self::ACTION, view, if request.trusted { "one more" } else { "one less" });
+    fn output(_: Applied, request: &Self::Request, ctx: &RequestContext<'_>) -> Option<Self::Output> {
+        administration(Self::ACTION, ctx, if request.trusted { "one more" } else { "one less" });
         Some(())
     }
 }

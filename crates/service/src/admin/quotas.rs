@@ -8,7 +8,7 @@ use types::{ApiError, Namespace};
 use crate::pipeline::audit::administration;
 use crate::pipeline::authorize::Authorized;
 use crate::pipeline::macros::{no_resource, use_case};
-use crate::pipeline::{Plan, Read, UseCase, View, Write};
+use crate::pipeline::{Plan, Read, RequestContext, UseCase, Write};
 
 /// A quota as it is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -76,8 +76,8 @@ use_case! {
 }
 
 impl Read for ListQuotas {
-    async fn act(_: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
-        let quotas = Quota::ALL.iter().map(|quota| QuotaValue::new(*quota, view.state().quota(*quota)));
+    async fn act(_: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
+        let quotas = Quota::ALL.iter().map(|quota| QuotaValue::new(*quota, ctx.state().quota(*quota)));
         Ok(ListQuotasOutput { quotas: quotas.collect() })
     }
 }
@@ -106,13 +106,13 @@ fn parse_set_quota(input: SetQuotaInput, _: &Namespace) -> Result<SetQuotaReques
 }
 
 impl Write for SetQuota {
-    fn plan(request: &Authorized<'_, Self::Request>, _: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
+    fn plan(request: &Authorized<'_, Self::Request>, _: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
         let (quota, value) = (request.quota, request.value);
         Ok(Plan::Propose(Command::SetQuota(state::SetQuota { quota, value })))
     }
 
-    fn output(applied: Applied, request: &Self::Request, view: &View<'_>) -> Option<Self::Output> {
-        administration(Self::ACTION, view, &format!("{} = {}", request.quota.name(), request.value));
+    fn output(applied: Applied, request: &Self::Request, ctx: &RequestContext<'_>) -> Option<Self::Output> {
+        administration(Self::ACTION, ctx, &format!("{} = {}", request.quota.name(), request.value));
         let quota = QuotaValue::new(request.quota, request.value);
         (applied == Applied::QuotaSet).then_some(SetQuotaOutput { quota })
     }

@@ -19,7 +19,7 @@ use types::{
 use super::cluster::OfCluster;
 use super::seal::{CHANGE_TIME, settled};
 use super::use_case::Administration;
-use crate::pipeline::Door;
+use crate::pipeline::Pipeline;
 use crate::pipeline::authorize::Authorized;
 use crate::pipeline::macros::{no_resource, use_case};
 use crate::rotation::function_of;
@@ -144,7 +144,7 @@ use_case! {
 impl Administration for DescribeHold {
     async fn perform(_: Authorized<'_, OfCluster>, service: &Service, _: &Principal) -> Result<HoldOutput, ApiError> {
         let replica = service.replica();
-        Ok(hold_of(replica, &replica.local_state().state, service.door.clock.now()))
+        Ok(hold_of(replica, &replica.local_state().state, service.pipeline.clock.now()))
     }
 }
 
@@ -185,7 +185,7 @@ impl Administration for TryRotations {
         let next = if secrets.len() > TRIED_AT_ONCE { secrets.pop().map(|secret| secret.uid.0) } else { None };
         let mut trials = Vec::with_capacity(secrets.len());
         for secret in secrets {
-            trials.push(try_current(&service.door, state, secret));
+            trials.push(try_current(&service.pipeline, state, secret));
         }
         let trials: Vec<_> = join_all(trials).await.into_iter().flatten().collect();
         let tried = trials.len();
@@ -194,10 +194,14 @@ impl Administration for TryRotations {
 }
 
 /// Tries the current value of a secret; `None` if only the rotator's own program could.
-async fn try_current(door: &Arc<Door<Replica>>, state: &State, secret: &Secret) -> Option<Result<(), FailedTrial>> {
-    let function = function_of(door, state, secret).ok().filter(|function| function.is_built_in)?;
+async fn try_current(
+    pipeline: &Arc<Pipeline<Replica>>,
+    state: &State,
+    secret: &Secret,
+) -> Option<Result<(), FailedTrial>> {
+    let function = function_of(pipeline, state, secret).ok().filter(|function| function.is_built_in)?;
     let current = secret.holder(&StagingLabel::Current)?;
-    let tried = try_function(door, &function, secret, current).await;
+    let tried = try_function(pipeline, &function, secret, current).await;
     Some(tried.map_err(|why| FailedTrial { secret: secret.arn.clone(), why }))
 }
 
@@ -250,7 +254,7 @@ impl Administration for ResumeCluster {
                 tracing::debug!(?refusal, "a secret is not rotated anew");
             }
         }
-        Ok(hold_of(replica, &replica.local_state().state, service.door.clock.now()))
+        Ok(hold_of(replica, &replica.local_state().state, service.pipeline.clock.now()))
     }
 }
 

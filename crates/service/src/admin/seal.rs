@@ -28,7 +28,7 @@ use super::use_case::Administration;
 use crate::pipeline::authorize::{Authorized, Object, Target};
 use crate::pipeline::caller::{Answer, Caller};
 use crate::pipeline::macros::{no_resource, use_case};
-use crate::pipeline::{View, not_proposed};
+use crate::pipeline::{RequestContext, not_proposed};
 use crate::service::Service;
 
 /// Time for a change of the keyring to be applied, over changes of the leader.
@@ -365,7 +365,7 @@ impl Administration for DescribeSeal {
         service: &Service,
         _: &Principal,
     ) -> Result<SealStatusOutput, ApiError> {
-        let custody = service.door.extension::<Providers>().custody.clone();
+        let custody = service.pipeline.extension::<Providers>().custody.clone();
         // The status asks no provider, so it needs no turn.
         let status = tasks::blocking(move || custody.status()).await;
         let status = status.map_err(|_| ErrorCode::InternalService)?;
@@ -403,7 +403,7 @@ impl Target for ChangeKeyringRequest {
         None
     }
 
-    fn object<'v>(&'v self, _: &'v View<'_>) -> Object<'v> {
+    fn object<'v>(&'v self, _: &'v RequestContext<'_>) -> Object<'v> {
         Object::Any
     }
 
@@ -445,7 +445,7 @@ impl Administration for ChangeKeyring {
         let revision = current.as_ref().map_or(0, |keyring| keyring.revision) + 1;
         let asked = request.asked.clone();
         let prepared = service
-            .door
+            .pipeline
             .extension::<Providers>()
             .ask(move |custody| custody.prepare(current.as_deref(), &asked.0, &asked.1));
         let PreparedKeyring { sealed, terms, barrier_term, providers, shares } = prepared.await?;
@@ -517,7 +517,7 @@ impl Administration for VerifyProviders {
         _: &Principal,
     ) -> Result<VerifyProvidersOutput, ApiError> {
         let given = request.given.clone();
-        let reports = service.door.extension::<Providers>().ask(move |custody| custody.verify(&given)).await?;
+        let reports = service.pipeline.extension::<Providers>().ask(move |custody| custody.verify(&given)).await?;
         Ok(VerifyProvidersOutput { reports })
     }
 }

@@ -9,7 +9,7 @@ use crate::pipeline::audit::{OpenRecord, Shown, administration_by};
 use crate::pipeline::authorize::{Authorized, authorize};
 use crate::pipeline::caller::{Answer, Caller};
 use crate::pipeline::throttle::Turn;
-use crate::pipeline::{UseCase, View, deadline};
+use crate::pipeline::{RequestContext, UseCase, deadline};
 use crate::service::Service;
 
 /// A use case of operators that acts on the nodes, not on the replicated state alone.
@@ -40,7 +40,7 @@ impl Service {
         caller: &Caller,
         input: U::Input,
     ) -> Result<Answer<U::Output>, ApiError> {
-        let mut record = self.door.open_record(U::ACTION, caller).for_administration();
+        let mut record = self.pipeline.open_record(U::ACTION, caller).for_administration();
         let result = self.administer_recorded::<U>(caller, input, &mut record).await;
         if let Ok(answer) = &result {
             record.answered(&answer.output, answer.applied_index);
@@ -54,14 +54,14 @@ impl Service {
         mut input: U::Input,
         record: &mut OpenRecord<'_>,
     ) -> Result<Answer<U::Output>, ApiError> {
-        let (_turn, view) = self.admit_operator(caller, U::WITHOUT_QUORUM, record).await?;
+        let (_turn, ctx) = self.admit_operator(caller, U::WITHOUT_QUORUM, record).await?;
         input.show_parameters(record);
-        let request = U::parse(input, &view.namespace)?;
+        let request = U::parse(input, &ctx.namespace)?;
         record.subject = U::subject(&request);
-        let authorized = authorize(&view, U::ACTION, &request, &mut record.decision)?;
-        let (principal, applied_index) = (view.principal.clone(), view.index());
+        let authorized = authorize(&ctx, U::ACTION, &request, &mut record.decision)?;
+        let (principal, applied_index) = (ctx.principal.clone(), ctx.index());
         // A compaction may take twenty minutes, and would keep every secret of this state in memory.
-        drop(view);
+        drop(ctx);
         let output = Box::pin(U::perform(authorized, self, &principal)).await?;
         if let Some(subject) = &record.subject {
             administration_by(U::ACTION, &principal, caller, subject);
@@ -75,27 +75,27 @@ impl Service {
         caller: &'a Caller,
         without_quorum: bool,
         record: &mut OpenRecord<'_>,
-    ) -> Result<(Turn<'a>, View<'a>), ApiError> {
-        let (door, replica) = (&self.door, self.replica());
+    ) -> Result<(Turn<'a>, RequestContext<'a>), ApiError> {
+        let (pipeline, replica) = (&self.pipeline, self.replica());
         if replica.members().is_empty() {
             return Err(in_no_cluster(replica.id()));
         }
         // Operators have no share: what they do is rare, and most needed when there is contention.
-        let turn = door.enter(caller)?;
-        let view = if without_quorum {
+        let turn = pipeline.enter(caller)?;
+        let ctx = if without_quorum {
             let soon = Instant::now() + STATUS_BARRIER_TIME;
             match replica.read_barrier(soon).await {
                 Ok(published) => {
-                    let view = door.current_view(caller, published.clone(), record);
-                    view.inspect_err(|_| door.authenticator.tell_unbound(caller, &published.state))?
+                    let ctx = pipeline.current_view(caller, published.clone(), record);
+                    ctx.inspect_err(|_| pipeline.authenticator.tell_unbound(caller, &published.state))?
                 }
-                Err(_) => door.view(caller, replica.local_state(), record)?,
+                Err(_) => pipeline.context(caller, replica.local_state(), record)?,
             }
         } else {
             let published = replica.read_barrier(deadline(caller)).await.map_err(crate::pipeline::no_quorum)?;
-            door.current_view(caller, published, record)?
+            pipeline.current_view(caller, published, record)?
         };
-        Ok((turn, view))
+        Ok((turn, ctx))
     }
 }
 

@@ -12,7 +12,7 @@ use types::{ApiError, ErrorCode, Namespace, Timestamp};
 use super::events::{Events, fitting};
 use crate::pipeline::authorize::{Action, Authorized, also_allowed};
 use crate::pipeline::macros::{no_resource, use_case};
-use crate::pipeline::{Read, View};
+use crate::pipeline::{Read, RequestContext};
 
 /// Events of a page of LookupEvents, and its default.
 const PAGE: std::ops::RangeInclusive<i64> = 1..=50;
@@ -87,17 +87,17 @@ fn parse_search_events(input: SearchEventsInput, _: &Namespace) -> Result<Events
 }
 
 impl Read for LookupEvents {
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
-        find(&request, view).await
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
+        find(&request, ctx).await
     }
 }
 
 impl Read for SearchEvents {
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
         if request.of_all_accounts {
-            also_allowed(view, Action::DescribeEvents, &*request)?;
+            also_allowed(ctx, Action::DescribeEvents, &*request)?;
         }
-        find(&request, view).await
+        find(&request, ctx).await
     }
 }
 
@@ -144,28 +144,28 @@ fn limit(given: Option<i64>, allowed: &std::ops::RangeInclusive<i64>) -> Result<
     })
 }
 
-async fn find(request: &EventsRequest, view: &View<'_>) -> Result<Events, ApiError> {
-    let binding = binding(request, view);
-    let before = request.next_token.as_deref().map(|token| opened(view, &binding, token)).transpose()?;
+async fn find(request: &EventsRequest, ctx: &RequestContext<'_>) -> Result<Events, ApiError> {
+    let binding = binding(request, ctx);
+    let before = request.next_token.as_deref().map(|token| opened(ctx, &binding, token)).transpose()?;
     if request.is_empty {
         return Ok(Events { events: Vec::new(), next_token: None });
     }
-    let earliest = view.now.as_millis().saturating_sub(u64::try_from(LOOKUP_TIME.as_millis()).unwrap_or(u64::MAX));
+    let earliest = ctx.now.as_millis().saturating_sub(u64::try_from(LOOKUP_TIME.as_millis()).unwrap_or(u64::MAX));
     let search = Search {
-        account: (!request.of_all_accounts).then_some(view.namespace.account),
-        region: (!request.in_all_regions).then(|| view.namespace.region.as_str().to_owned()),
+        account: (!request.of_all_accounts).then_some(ctx.namespace.account),
+        region: (!request.in_all_regions).then(|| ctx.namespace.region.as_str().to_owned()),
         attributes: request.attributes.clone(),
         from: request.from.unwrap_or_default().max(Timestamp::from_millis(earliest)),
         until: request.until.map_or(Timestamp::from_millis(u64::MAX), end_of_second),
         before,
         limit: request.limit,
     };
-    let found = tokio::time::timeout_at(view.deadline.into(), view.recording.trail.find(&search)).await;
+    let found = tokio::time::timeout_at(ctx.deadline.into(), ctx.recording.trail.find(&search)).await;
     let page = found
         .map_err(|_| unreadable(&Unavailable("the search took too long".to_owned())))?
         .map_err(|error| unreadable(&error))?;
     let (events, next) = fitting(page);
-    Ok(Events { events, next_token: next.map(|place| sealed(view, &binding, place)) })
+    Ok(Events { events, next_token: next.map(|place| sealed(ctx, &binding, place)) })
 }
 
 /// End of a range of time. Events show whole seconds, and so do most clients.
@@ -178,16 +178,16 @@ fn unreadable(reason: &Unavailable) -> ApiError {
 }
 
 /// Bytes of a search that its tokens are bound to. The size of a page may change.
-fn binding(request: &EventsRequest, view: &View<'_>) -> Vec<u8> {
+fn binding(request: &EventsRequest, ctx: &RequestContext<'_>) -> Vec<u8> {
     let EventsRequest { attributes, from, until, in_all_regions, of_all_accounts, .. } = request;
     let mut bytes = vec![BINDING, u8::from(*in_all_regions), u8::from(*of_all_accounts)];
     let mut put = |text: &str| {
         bytes.extend_from_slice(&(text.len() as u64).to_le_bytes());
         bytes.extend_from_slice(text.as_bytes());
     };
-    put(&view.principal.arn());
-    put(&view.namespace.account.to_string());
-    put(view.namespace.region.as_str());
+    put(&ctx.principal.arn());
+    put(&ctx.namespace.account.to_string());
+    put(ctx.namespace.region.as_str());
     for moment in [from, until] {
         put(&moment.map(|moment| moment.as_millis().to_string()).unwrap_or_default());
     }
@@ -214,16 +214,16 @@ fn named(attribute: &Attribute) -> (&'static str, &str) {
 }
 
 /// The token of a place in a search.
-fn sealed(view: &View<'_>, binding: &[u8], place: Place) -> String {
+fn sealed(ctx: &RequestContext<'_>, binding: &[u8], place: Place) -> String {
     let place = [place.time.as_millis(), place.node, place.sequence].map(u64::to_le_bytes).concat();
-    URL_SAFE_NO_PAD.encode(view.barrier.seal(SealedKind::NextToken, binding, &place))
+    URL_SAFE_NO_PAD.encode(ctx.barrier.seal(SealedKind::NextToken, binding, &place))
 }
 
 /// The place that a token of this search stands for.
-fn opened(view: &View<'_>, binding: &[u8], token: &str) -> Result<Place, ApiError> {
+fn opened(ctx: &RequestContext<'_>, binding: &[u8], token: &str) -> Result<Place, ApiError> {
     let place = || {
         let sealed = URL_SAFE_NO_PAD.decode(token).ok()?;
-        let opened = view.barrier.open(SealedKind::NextToken, binding, &sealed).ok()?;
+        let opened = ctx.barrier.open(SealedKind::NextToken, binding, &sealed).ok()?;
         let (numbers, []) = opened.as_chunks::<8>() else { return None };
         let &[time, node, sequence] = numbers else { return None };
         let [time, node, sequence] = [time, node, sequence].map(u64::from_le_bytes);

@@ -8,7 +8,7 @@ use crate::cloudwatch::LOG_GROUP;
 use crate::pipeline::authorize::{Authorized, Object, Target};
 use crate::pipeline::macros::{no_resource, use_case};
 use crate::pipeline::validate::Constraints;
-use crate::pipeline::{Read, View};
+use crate::pipeline::{Read, RequestContext};
 
 /// Name of the trail.
 const NAME: &str = "conclave";
@@ -34,8 +34,8 @@ impl Target for TrailRequest {
         Some(&self.given)
     }
 
-    fn object<'v>(&'v self, view: &'v View<'_>) -> Object<'v> {
-        Object::Named { arn: arn(view).into(), tags: &[] }
+    fn object<'v>(&'v self, ctx: &'v RequestContext<'_>) -> Object<'v> {
+        Object::Named { arn: arn(ctx).into(), tags: &[] }
     }
 }
 
@@ -51,22 +51,22 @@ impl TrailRequest {
     ///
     /// # Errors
     /// TrailNotFound for every other trail.
-    fn found(&self, view: &View<'_>) -> Result<String, ApiError> {
-        let arn = arn(view);
+    fn found(&self, ctx: &RequestContext<'_>) -> Result<String, ApiError> {
+        let arn = arn(ctx);
         if [NAME, arn.as_str()].contains(&self.given.as_str()) {
             return Ok(arn);
         }
-        let text = format!("Unknown trail: {} for the user: {}", self.given, view.namespace.account);
+        let text = format!("Unknown trail: {} for the user: {}", self.given, ctx.namespace.account);
         Err(ApiError::new(ErrorCode::TrailNotFound, text))
     }
 }
 
-fn arn(view: &View<'_>) -> String {
-    format!("arn:aws:cloudtrail:{}:{}:trail/{NAME}", home_region(view), view.namespace.account)
+fn arn(ctx: &RequestContext<'_>) -> String {
+    format!("arn:aws:cloudtrail:{}:{}:trail/{NAME}", home_region(ctx), ctx.namespace.account)
 }
 
-fn home_region(view: &View<'_>) -> String {
-    view.regions.first().unwrap_or(&view.namespace.region).as_str().to_owned()
+fn home_region(ctx: &RequestContext<'_>) -> String {
+    ctx.regions.first().unwrap_or(&ctx.namespace.region).as_str().to_owned()
 }
 
 /// The trail as answers describe it.
@@ -77,10 +77,10 @@ pub(crate) struct Trail {
 }
 
 impl Trail {
-    fn of(view: &View<'_>) -> Self {
-        let (region, account) = (home_region(view), view.namespace.account);
+    fn of(ctx: &RequestContext<'_>) -> Self {
+        let (region, account) = (home_region(ctx), ctx.namespace.account);
         let log_group_arn = format!("arn:aws:logs:{region}:{account}:log-group:{LOG_GROUP}:*");
-        Self { arn: arn(view), home_region: region, log_group_arn }
+        Self { arn: arn(ctx), home_region: region, log_group_arn }
     }
 }
 
@@ -177,14 +177,14 @@ use_case! {
 }
 
 impl Read for ListTrails {
-    async fn act(_: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
-        Ok(ListedTrails { trails: vec![ListedTrail(Trail::of(view))] })
+    async fn act(_: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
+        Ok(ListedTrails { trails: vec![ListedTrail(Trail::of(ctx))] })
     }
 }
 
 impl Read for DescribeTrails {
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
-        let trail = Trail::of(view);
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
+        let trail = Trail::of(ctx);
         let is_meant =
             request.names.is_empty() || request.names.iter().any(|name| [NAME, &trail.arn].contains(&&**name));
         Ok(DescribedTrails { trails: if is_meant { vec![trail] } else { Vec::new() } })
@@ -192,19 +192,19 @@ impl Read for DescribeTrails {
 }
 
 impl Read for GetTrail {
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
-        request.found(view).map(|_| FoundTrail { trail: Trail::of(view) })
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
+        request.found(ctx).map(|_| FoundTrail { trail: Trail::of(ctx) })
     }
 }
 
 impl Read for GetTrailStatus {
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
-        request.found(view).map(|_| TrailStatus { latest_delivery: view.now })
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
+        request.found(ctx).map(|_| TrailStatus { latest_delivery: ctx.now })
     }
 }
 
 impl Read for GetEventSelectors {
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
-        request.found(view).map(|arn| EventSelectors { arn, selectors: vec![EverySelector] })
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
+        request.found(ctx).map(|arn| EventSelectors { arn, selectors: vec![EverySelector] })
     }
 }

@@ -21,7 +21,7 @@ use types::{AccountId, Namespace, Steps, Timestamp, limits};
 use super::propose;
 use super::topic_policy::state_edit;
 use super::workers::Workers;
-use crate::pipeline::Door;
+use crate::pipeline::Pipeline;
 use crate::pipeline::replicated::Replicated;
 
 const LOOK_EVERY: Duration = Duration::from_millis(500);
@@ -51,7 +51,7 @@ struct Evaluated {
 
 /// The resources that the tasks of all regions share.
 struct Evaluator {
-    door: Weak<Door<Replica>>,
+    pipeline: Weak<Pipeline<Replica>>,
     rules: Arc<RuleCache>,
     workers: Workers,
     proposals: FairPool<AccountId>,
@@ -66,19 +66,19 @@ struct Schedule {
 }
 
 /// Works until the service is gone, whenever this node leads.
-pub(super) async fn run(door: Weak<Door<Replica>>, rules: Arc<RuleCache>) {
+pub(super) async fn run(pipeline: Weak<Pipeline<Replica>>, rules: Arc<RuleCache>) {
     let evaluator =
-        Arc::new(Evaluator { door, rules, workers: Workers::for_leader(), proposals: FairPool::new(PROPOSALS) });
+        Arc::new(Evaluator { pipeline, rules, workers: Workers::for_leader(), proposals: FairPool::new(PROPOSALS) });
     let mut schedule = Schedule::default();
     loop {
         tokio::time::sleep(LOOK_EVERY).await;
-        let Some(door) = evaluator.door.upgrade() else { return };
-        if door.replicated.leading_term().is_none() {
+        let Some(pipeline) = evaluator.pipeline.upgrade() else { return };
+        if pipeline.replicated.leading_term().is_none() {
             schedule = Schedule::default();
             continue;
         }
         schedule.collect_finished();
-        let (published, now) = (door.replicated.local_state(), door.clock.now());
+        let (published, now) = (pipeline.replicated.local_state(), pipeline.clock.now());
         let evaluated = schedule.evaluated.clone();
         let Ok(regions) = tasks::blocking(move || survey(&published.state, &evaluated, now)).await else { continue };
         schedule.start(regions, &evaluator);
@@ -142,29 +142,30 @@ fn is_due(alarm: &Alarm, last: Timestamp, now: Timestamp, have_changed: bool) ->
 impl Evaluator {
     /// Evaluates the alarms of a region that became due after `last`; `None` if that has to be repeated.
     async fn evaluate_region(self: Arc<Self>, home: Namespace, last: Timestamp) -> Option<Evaluated> {
-        let door = self.door.upgrade()?;
-        let at = door.clock.now();
-        let published = door.replicated.read_barrier(Instant::now() + limits::REQUEST_DEADLINE).await.ok()?;
+        let pipeline = self.pipeline.upgrade()?;
+        let at = pipeline.clock.now();
+        let published = pipeline.replicated.read_barrier(Instant::now() + limits::REQUEST_DEADLINE).await.ok()?;
         let version = version(published.state.monitoring(), &home);
         drop(published);
         let (mut from, mut is_complete) = (Some(Arc::<str>::from("")), true);
         while let Some(name) = from {
-            let (node, rules, region) = (door.clone(), self.rules.clone(), home.clone());
+            let (node, rules, region) = (pipeline.clone(), self.rules.clone(), home.clone());
             // Each turn reads the current state, so that a slow region does not keep an old one alive.
             let turn = self.workers.run(home.account, move || {
                 let (published, now) = (node.replicated.local_state(), node.clock.now());
                 take_turn(published.state.monitoring(), &rules, (&region, &name), last, now)
             });
             let Turn { changes, next } = turn.await.ok()?;
-            let committed = join_all(changes.into_iter().map(|change| self.commit(&door, home.account, change))).await;
+            let committed =
+                join_all(changes.into_iter().map(|change| self.commit(&pipeline, home.account, change))).await;
             (from, is_complete) = (next, is_complete && !committed.contains(&false));
         }
         is_complete.then_some(Evaluated { version, at })
     }
 
-    async fn commit(&self, door: &Door<Replica>, account: AccountId, change: Command) -> bool {
+    async fn commit(&self, pipeline: &Pipeline<Replica>, account: AccountId, change: Command) -> bool {
         let Ok(_permit) = self.proposals.acquire(account).await else { return false };
-        propose(door, change).await
+        propose(pipeline, change).await
     }
 }
 

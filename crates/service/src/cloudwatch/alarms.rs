@@ -16,7 +16,7 @@ use super::targets::{On, Subject};
 use super::topic_policy::state_edits;
 use super::topics::is_topic_name;
 use super::validate::{self, NAME, refused};
-use crate::pipeline::View;
+use crate::pipeline::RequestContext;
 use crate::pipeline::authorize::{Action, also_allowed, may_tag};
 use crate::pipeline::macros::changes;
 use crate::pipeline::validate::Constraints;
@@ -38,10 +38,10 @@ changes! {
     SetAlarmState(SetAlarmStateInput => On<NewState>) -> () = new_state, change = set_state;
     /// Lets alarms tell their topics.
     EnableAlarmActions(EnableAlarmActionsInput => Named) -> () = |input, home| named(input.alarm_names, home),
-        change = |request, view| enable(request, view, Action::EnableAlarmActions, true);
+        change = |request, ctx| enable(request, ctx, Action::EnableAlarmActions, true);
     /// Keeps alarms from telling their topics.
     DisableAlarmActions(DisableAlarmActionsInput => Named) -> () = |input, home| named(input.alarm_names, home),
-        change = |request, view| enable(request, view, Action::DisableAlarmActions, false);
+        change = |request, ctx| enable(request, ctx, Action::DisableAlarmActions, false);
     /// Deletes the known ones among some alarms.
     DeleteAlarms(DeleteAlarmsInput => Named) -> () = |input, home| named(input.alarm_names, home), change = delete;
 }
@@ -188,19 +188,19 @@ fn composite_alarm(input: PutCompositeAlarmInput, home: &Namespace) -> Result<On
     common.with(Watched::Rule(rule.into()), home)
 }
 
-fn put(request: &On<AlarmTerms>, view: &View<'_>) -> Result<Option<Command>, ApiError> {
-    let (name, known) = (request.subject.name.clone(), request.subject.find_alarm(view));
+fn put(request: &On<AlarmTerms>, ctx: &RequestContext<'_>) -> Result<Option<Command>, ApiError> {
+    let (name, known) = (request.subject.name.clone(), request.subject.find_alarm(ctx));
     if known.is_none() {
-        may_tag(view, Action::TagAlarm, &request.tags, request)?;
+        may_tag(ctx, Action::TagAlarm, &request.tags, request)?;
     }
     if known.is_some_and(|known| known.is_composite() != matches!(request.asked.watched, Watched::Rule(_))) {
         return Err(refused("An alarm of the other type has this name."));
     }
     if let Watched::Rule(rule) = &request.asked.watched {
-        check_rule(rule, &name, view)?;
+        check_rule(rule, &name, ctx)?;
     }
     let change = AlarmChange::Put(NewAlarm { terms: request.asked.clone(), tags: request.tags.clone() });
-    Ok(edit(view, vec![AlarmEdit { name, decided_on: known.map_or(0, |known| known.changed_at), change }]))
+    Ok(edit(ctx, vec![AlarmEdit { name, decided_on: known.map_or(0, |known| known.changed_at), change }]))
 }
 
 fn new_state(input: SetAlarmStateInput, home: &Namespace) -> Result<On<NewState>, ApiError> {
@@ -217,13 +217,13 @@ fn new_state(input: SetAlarmStateInput, home: &Namespace) -> Result<On<NewState>
     Ok(Subject::alarm(home, &name).with(NewState { value, reason, data }))
 }
 
-fn set_state(request: &On<NewState>, view: &View<'_>) -> Result<Option<Command>, ApiError> {
+fn set_state(request: &On<NewState>, ctx: &RequestContext<'_>) -> Result<Option<Command>, ApiError> {
     // AWS sends no message.
-    let alarm = request.subject.find_alarm(view).ok_or_else(|| ApiError::new(ErrorCode::NotFound, ""))?;
+    let alarm = request.subject.find_alarm(ctx).ok_or_else(|| ApiError::new(ErrorCode::NotFound, ""))?;
     // Composite alarms follow in the same change, so that they miss no state that lasts only a moment.
-    let parents = changed_parents(alarm, request.asked.value, view);
+    let parents = changed_parents(alarm, request.asked.value, ctx);
     let changes = [(alarm.clone(), request.asked.clone())].into_iter().chain(parents);
-    Ok(edit(view, state_edits(changes, view)))
+    Ok(edit(ctx, state_edits(changes, ctx)))
 }
 
 fn named(names: Option<Vec<String>>, home: &Namespace) -> Result<Named, ApiError> {
@@ -237,23 +237,23 @@ fn named(names: Option<Vec<String>>, home: &Namespace) -> Result<Named, ApiError
 }
 
 /// The known alarms of a request, if the caller may act on all that it names.
-fn known<'v>(request: &Named, view: &'v View<'_>, action: Action) -> Result<Vec<&'v Arc<Alarm>>, ApiError> {
-    request.asked.iter().try_for_each(|subject| also_allowed(view, action, subject))?;
-    Ok(request.asked.iter().filter_map(|subject| subject.find_alarm(view)).collect())
+fn known<'v>(request: &Named, ctx: &'v RequestContext<'_>, action: Action) -> Result<Vec<&'v Arc<Alarm>>, ApiError> {
+    request.asked.iter().try_for_each(|subject| also_allowed(ctx, action, subject))?;
+    Ok(request.asked.iter().filter_map(|subject| subject.find_alarm(ctx)).collect())
 }
 
-fn enable(request: &Named, view: &View<'_>, action: Action, is_on: bool) -> Result<Option<Command>, ApiError> {
-    let changed = known(request, view, action)?.into_iter().filter(|alarm| alarm.terms.actions_enabled != is_on);
-    Ok(edit(view, changed.map(|alarm| alarm.edit(AlarmChange::EnableActions(is_on))).collect()))
+fn enable(request: &Named, ctx: &RequestContext<'_>, action: Action, is_on: bool) -> Result<Option<Command>, ApiError> {
+    let changed = known(request, ctx, action)?.into_iter().filter(|alarm| alarm.terms.actions_enabled != is_on);
+    Ok(edit(ctx, changed.map(|alarm| alarm.edit(AlarmChange::EnableActions(is_on))).collect()))
 }
 
-fn delete(request: &Named, view: &View<'_>) -> Result<Option<Command>, ApiError> {
-    let gone = known(request, view, Action::DeleteAlarms)?;
-    check_unreferenced(&gone, view)?;
-    Ok(edit(view, gone.iter().map(|alarm| alarm.edit(AlarmChange::Delete)).collect()))
+fn delete(request: &Named, ctx: &RequestContext<'_>) -> Result<Option<Command>, ApiError> {
+    let gone = known(request, ctx, Action::DeleteAlarms)?;
+    check_unreferenced(&gone, ctx)?;
+    Ok(edit(ctx, gone.iter().map(|alarm| alarm.edit(AlarmChange::Delete)).collect()))
 }
 
 /// The command for some edits; `None` for none.
-pub(super) fn edit(view: &View<'_>, edits: Vec<AlarmEdit>) -> Option<Command> {
-    (!edits.is_empty()).then(|| Command::EditAlarms(EditAlarms { home: view.namespace.clone(), edits }))
+pub(super) fn edit(ctx: &RequestContext<'_>, edits: Vec<AlarmEdit>) -> Option<Command> {
+    (!edits.is_empty()).then(|| Command::EditAlarms(EditAlarms { home: ctx.namespace.clone(), edits }))
 }

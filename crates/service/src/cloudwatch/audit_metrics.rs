@@ -13,7 +13,7 @@ use state::{Command, CountRecords};
 use types::NodeId;
 
 use super::propose;
-use crate::pipeline::Door;
+use crate::pipeline::Pipeline;
 use crate::pipeline::replicated::Replicated;
 
 /// Pause between two reports. Alarms wait for longer than that before they look at a period.
@@ -22,30 +22,30 @@ const COUNT_EVERY: Duration = Duration::from_secs(10);
 const RECORDS_AT_ONCE: u64 = 1_000_000;
 
 /// Works until the service is gone.
-pub(super) async fn run(door: Weak<Door<Replica>>) {
+pub(super) async fn run(pipeline: Weak<Pipeline<Replica>>) {
     loop {
         tokio::time::sleep(COUNT_EVERY).await;
-        let Some(door) = door.upgrade() else { return };
-        let (own, members) = (door.replicated.id(), door.replicated.members());
-        let is_leader = door.replicated.leading_term().is_some();
-        for (node, end) in door.recording.trail.ends() {
+        let Some(pipeline) = pipeline.upgrade() else { return };
+        let (own, members) = (pipeline.replicated.id(), pipeline.replicated.members());
+        let is_leader = pipeline.replicated.leading_term().is_some();
+        for (node, end) in pipeline.recording.trail.ends() {
             if node == own || is_leader && !members.contains_key(&node) {
-                count(&door, node, end).await;
+                count(&pipeline, node, end).await;
             }
         }
     }
 }
 
 /// Reports the records of a node up to `end`, unless something fails. The next turn goes on where the state is.
-pub(crate) async fn count(door: &Door<impl Replicated>, node: NodeId, end: u64) {
+pub(crate) async fn count(pipeline: &Pipeline<impl Replicated>, node: NodeId, end: u64) {
     let (mut reported, mut budgets) = (0, FilterBudgets::default());
     loop {
-        let published = door.replicated.local_state();
+        let published = pipeline.replicated.local_state();
         let after = published.state.monitoring().counted_through(node).max(reported);
         if !published.state.is_monitored() || after >= end {
             return;
         }
-        let (trail, regions) = (door.recording.trail.clone(), door.regions.clone());
+        let (trail, regions) = (pipeline.recording.trail.clone(), pipeline.regions.clone());
         let counted = tasks::blocking(move || {
             let report = tally(&trail, Tally::new(&published.state, &regions, &mut budgets), node, after);
             report.map(|report| (report, budgets))
@@ -59,7 +59,7 @@ pub(crate) async fn count(door: &Door<impl Replicated>, node: NodeId, end: u64) 
             Ok(Ok(_)) | Err(_) => return,
         };
         reported = report.through;
-        if !propose(door, Command::CountRecords(report)).await {
+        if !propose(pipeline, Command::CountRecords(report)).await {
             return;
         }
     }

@@ -12,7 +12,7 @@ use types::{ApiError, ErrorCode, Steps};
 
 use super::Monitor;
 use super::validate::refused;
-use crate::pipeline::View;
+use crate::pipeline::RequestContext;
 
 const PLAN_STEPS: u64 = 1 << 25;
 /// Steps for finding the parents that change together with a child.
@@ -22,26 +22,25 @@ const PARENTS_AT_ONCE: usize = 16;
 const LOADING: &str = "The node is still loading the rules of this region's composite alarms. Retry the request.";
 
 /// Rejects a rule for the alarm `name` that could never be evaluated or never be true.
-pub(super) fn check_rule(text: &str, name: &str, view: &View<'_>) -> Result<(), ApiError> {
-    let (all, home) = (view.state().monitoring(), &view.namespace);
+pub(super) fn check_rule(text: &str, name: &str, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
+    let (all, home) = (ctx.state().monitoring(), &ctx.namespace);
     let rule = Rule::parse(text, home).map_err(refused)?;
     if let Some(child) = rule.children().find(|child| all.alarm(home, child).is_none()) {
         return Err(refused(format!("The alarm {child} of the rule does not exist.")));
     }
-    if let Some(child) = walk(view, PLAN_STEPS, |_, steps| rule.contradiction(steps)).map_err(loading)? {
+    if let Some(child) = walk(ctx, PLAN_STEPS, |_, steps| rule.contradiction(steps)).map_err(loading)? {
         return Err(refused(format!("The rule can never be true: it is false in every state of the alarm {child}.")));
     }
-    let is_cyclic = walk(view, PLAN_STEPS, |rules, steps| {
-        AlarmGraph::new(all, home, rules, steps).closes_cycle(name, &rule, steps)
-    });
+    let is_cyclic =
+        walk(ctx, PLAN_STEPS, |rules, steps| AlarmGraph::new(all, home, rules, steps).closes_cycle(name, &rule, steps));
     if is_cyclic.map_err(loading)? { Err(refused("The rule leads back to its own alarm.")) } else { Ok(()) }
 }
 
 /// Rejects the deletion of alarms that a remaining rule names.
-pub(super) fn check_unreferenced(deleted: &[&Arc<Alarm>], view: &View<'_>) -> Result<(), ApiError> {
+pub(super) fn check_unreferenced(deleted: &[&Arc<Alarm>], ctx: &RequestContext<'_>) -> Result<(), ApiError> {
     let names: HashSet<&str> = deleted.iter().map(|alarm| &*alarm.name).collect();
-    walk(view, PLAN_STEPS, |rules, steps| {
-        let alarms = view.state().monitoring().alarms_from(&view.namespace, "");
+    walk(ctx, PLAN_STEPS, |rules, steps| {
+        let alarms = ctx.state().monitoring().alarms_from(&ctx.namespace, "");
         for parent in alarms.filter(|alarm| !names.is_empty() && !names.contains(&*alarm.name)) {
             let Some(rule) = rules.rule(parent, steps).map_err(loading)? else { continue };
             steps.take(rule.children().map(|child| 64 + child.len() as u64).sum());
@@ -55,13 +54,17 @@ pub(super) fn check_unreferenced(deleted: &[&Arc<Alarm>], view: &View<'_>) -> Re
 
 /// Returns composite alarms that change when `child` takes the state `value`. Those beyond the limits are left to the
 /// leader's next evaluation.
-pub(super) fn changed_parents(child: &Alarm, value: AlarmState, view: &View<'_>) -> Vec<(Arc<Alarm>, NewState)> {
-    walk(view, PARENT_STEPS, |rules, steps| {
-        let graph = AlarmGraph::new(view.state().monitoring(), &view.namespace, rules, steps);
+pub(super) fn changed_parents(
+    child: &Alarm,
+    value: AlarmState,
+    ctx: &RequestContext<'_>,
+) -> Vec<(Arc<Alarm>, NewState)> {
+    walk(ctx, PARENT_STEPS, |rules, steps| {
+        let graph = AlarmGraph::new(ctx.state().monitoring(), &ctx.namespace, rules, steps);
         let mut parents = Vec::new();
-        for found in graph.parents_after(child, (value, view.now), steps).take(PARENTS_AT_ONCE) {
+        for found in graph.parents_after(child, (value, ctx.now), steps).take(PARENTS_AT_ONCE) {
             let Ok((parent, next)) = found else {
-                let account = view.namespace.account;
+                let account = ctx.namespace.account;
                 tracing::info!(%account, "SetAlarmState is over budget; the leader updates the remaining parents");
                 break;
             };
@@ -72,11 +75,11 @@ pub(super) fn changed_parents(child: &Alarm, value: AlarmState, view: &View<'_>)
 }
 
 /// Runs `job` with at most `limit` steps of the request's budget.
-fn walk<T>(view: &View<'_>, limit: u64, job: impl FnOnce(&RuleCache, &Steps) -> T) -> T {
-    let (granted, empty) = (limit.min(view.work.steps.left()), RuleCache::default());
+fn walk<T>(ctx: &RequestContext<'_>, limit: u64, job: impl FnOnce(&RuleCache, &Steps) -> T) -> T {
+    let (granted, empty) = (limit.min(ctx.work.steps.left()), RuleCache::default());
     let steps = Steps::new(granted);
-    let result = job(view.extension::<OnceLock<Monitor>>().get().map_or(&empty, |monitor| &monitor.rules), &steps);
-    view.work.steps.take(granted - steps.left());
+    let result = job(ctx.extension::<OnceLock<Monitor>>().get().map_or(&empty, |monitor| &monitor.rules), &steps);
+    ctx.work.steps.take(granted - steps.left());
     result
 }
 

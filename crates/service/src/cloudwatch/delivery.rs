@@ -17,7 +17,7 @@ use types::limits;
 use super::delivery_worker::{Couriers, Report, Route};
 use super::propose;
 use super::receivers::Receivers;
-use crate::pipeline::Door;
+use crate::pipeline::Pipeline;
 use crate::pipeline::replicated::Replicated;
 
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -27,27 +27,27 @@ const BATCH: usize = 1_000;
 const DISPATCHES_PER_TURN: usize = 64;
 
 /// Works until the service is gone, whenever this node leads.
-pub(super) async fn run(door: Weak<Door<Replica>>, receivers: Arc<Receivers>) {
+pub(super) async fn run(pipeline: Weak<Pipeline<Replica>>, receivers: Arc<Receivers>) {
     let mut current: Option<Dispatcher> = None;
     loop {
         match &mut current {
             Some(dispatcher) => dispatcher.wait().await,
             None => tokio::time::sleep(POLL_INTERVAL).await,
         }
-        let Some(door) = door.upgrade() else { return };
-        let local = door.replicated.local_state();
+        let Some(pipeline) = pipeline.upgrade() else { return };
+        let local = pipeline.replicated.local_state();
         // A restored cluster may hold messages that the one before it has sent.
         let has_work = local.state.monitoring().notices().next().is_some() && !local.state.is_held();
-        let term = door.replicated.leading_term().filter(|_| has_work);
+        let term = pipeline.replicated.leading_term().filter(|_| has_work);
         current = current.filter(|dispatcher| Some(dispatcher.term) == term && !dispatcher.has_failed);
         if let Some(dispatcher) = &mut current {
             dispatcher.dispatch(&local.state).await;
-            dispatcher.record(&door).await;
+            dispatcher.record(&pipeline).await;
         } else if let Some(term) = term
             // The leader before may have recorded deliveries that this node has not applied yet.
-            && let Ok(published) = door.replicated.read_barrier(Instant::now() + limits::REQUEST_DEADLINE).await
+            && let Ok(published) = pipeline.replicated.read_barrier(Instant::now() + limits::REQUEST_DEADLINE).await
         {
-            current.insert(Dispatcher::new(term, &door, receivers.clone())).dispatch(&published.state).await;
+            current.insert(Dispatcher::new(term, &pipeline, receivers.clone())).dispatch(&published.state).await;
         }
     }
 }
@@ -69,11 +69,11 @@ struct Dispatcher {
 }
 
 impl Dispatcher {
-    fn new(term: u64, door: &Arc<Door<Replica>>, receivers: Arc<Receivers>) -> Self {
+    fn new(term: u64, pipeline: &Arc<Pipeline<Replica>>, receivers: Arc<Receivers>) -> Self {
         let (sender, reports) = mpsc::channel(BATCH);
         Self {
             term,
-            couriers: Arc::new(Couriers::new(Arc::downgrade(door), receivers, sender)),
+            couriers: Arc::new(Couriers::new(Arc::downgrade(pipeline), receivers, sender)),
             tasks: JoinSet::new(),
             running: HashMap::new(),
             next_uid: 0,
@@ -133,10 +133,10 @@ impl Dispatcher {
     }
 
     /// Records the reports in the state and in metrics. After a failure they are kept for the next call.
-    async fn record(&mut self, door: &Door<Replica>) {
+    async fn record(&mut self, pipeline: &Pipeline<Replica>) {
         let deliveries = self.unrecorded.iter().map(|report| report.delivery.clone()).collect();
-        let command = NoteDeliveries { deliveries }.for_level(door.replicated.local_state().state.level());
-        if !command.deliveries.is_empty() && !propose(door, Command::NoteDeliveries(command)).await {
+        let command = NoteDeliveries { deliveries }.for_level(pipeline.replicated.local_state().state.level());
+        if !command.deliveries.is_empty() && !propose(pipeline, Command::NoteDeliveries(command)).await {
             return;
         }
         let mut counts = BTreeMap::new();
@@ -150,8 +150,8 @@ impl Dispatcher {
             if counter == Gauge::UnfilteredMessages {
                 tracing::warn!(%account, count, "messages were delivered unfiltered: a filter policy is over budget");
             }
-            let data = vec![counter.reading(home, count, door.clock.now())];
-            if !propose(door, Command::PutPoints(PutPoints { account, data })).await {
+            let data = vec![counter.reading(home, count, pipeline.clock.now())];
+            if !propose(pipeline, Command::PutPoints(PutPoints { account, data })).await {
                 tracing::warn!(%account, ?counter, count, "a delivery metric could not be recorded");
             }
         }

@@ -21,7 +21,7 @@ use types::{AccountId, Namespace, Steps, Timestamp};
 use super::delivery::POLL_INTERVAL;
 use super::receivers::{Failure, Receivers};
 use super::workers::Workers;
-use crate::pipeline::Door;
+use crate::pipeline::Pipeline;
 
 /// Attempts in flight. The queues need no limit of their own, since each subscription has at most one waiter.
 const ATTEMPTS: PoolLimits = PoolLimits { capacity: 128, share_percent: 25, waiters: usize::MAX };
@@ -52,7 +52,7 @@ pub(super) struct Report {
 
 /// The resources that all couriers of a Raft term share.
 pub(super) struct Couriers {
-    door: Weak<Door<Replica>>,
+    pipeline: Weak<Pipeline<Replica>>,
     receivers: Arc<Receivers>,
     attempts: FairPool<AccountId>,
     retries: FairPool<AccountId>,
@@ -114,9 +114,13 @@ impl Route {
 }
 
 impl Couriers {
-    pub(super) fn new(door: Weak<Door<Replica>>, receivers: Arc<Receivers>, reports: mpsc::Sender<Report>) -> Self {
+    pub(super) fn new(
+        pipeline: Weak<Pipeline<Replica>>,
+        receivers: Arc<Receivers>,
+        reports: mpsc::Sender<Report>,
+    ) -> Self {
         let (attempts, retries) = (FairPool::new(ATTEMPTS), FairPool::new(RETRIES));
-        Self { door, receivers, attempts, retries, workers: Workers::for_leader(), reports }
+        Self { pipeline, receivers, attempts, retries, workers: Workers::for_leader(), reports }
     }
 
     /// Delivers the messages of a subscription until the state has none left.
@@ -125,9 +129,9 @@ impl Couriers {
         loop {
             // The state is read after the wait, during which the subscription may have been deleted.
             let permit = pool.acquire(route.home.account).await;
-            let next = self.door.upgrade().map(|door| {
-                let now = door.clock.now();
-                (progress.next(&route, &door.replicated.local_state().state, now), now)
+            let next = self.pipeline.upgrade().map(|pipeline| {
+                let now = pipeline.clock.now();
+                (progress.next(&route, &pipeline.replicated.local_state().state, now), now)
             });
             let (uid, outcome) = match next {
                 Some((Next::Send(topic, subscription, notice), now)) => {

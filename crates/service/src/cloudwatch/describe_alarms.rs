@@ -16,7 +16,7 @@ use super::validate::{
 use crate::pipeline::authorize::Authorized;
 use crate::pipeline::macros::{no_resource, use_case};
 use crate::pipeline::validate::Constraints;
-use crate::pipeline::{Read, View};
+use crate::pipeline::{Read, RequestContext};
 
 const PAGE: u16 = 100;
 /// Steps to compare an alarm with a query, apart from its rule and its metric.
@@ -116,13 +116,13 @@ fn alarm_bytes(alarm: &Alarm) -> usize {
 }
 
 impl Read for DescribeAlarms {
-    async fn act(query: Authorized<'_, AlarmsQuery>, view: &View<'_>) -> Result<Alarms, ApiError> {
-        let (all, steps, empty) = (view.state().monitoring(), &view.work.steps, RuleCache::default());
-        let rules = view.extension::<OnceLock<Monitor>>().get().map_or(&empty, |monitor| &monitor.rules);
-        let parent = query.children_of.as_ref().and_then(|name| all.alarm(&view.namespace, name));
+    async fn act(query: Authorized<'_, AlarmsQuery>, ctx: &RequestContext<'_>) -> Result<Alarms, ApiError> {
+        let (all, steps, empty) = (ctx.state().monitoring(), &ctx.work.steps, RuleCache::default());
+        let rules = ctx.extension::<OnceLock<Monitor>>().get().map_or(&empty, |monitor| &monitor.rules);
+        let parent = query.children_of.as_ref().and_then(|name| all.alarm(&ctx.namespace, name));
         let parent_rule = parent.map_or(Ok(None), |parent| rules.rule(parent, steps)).map_err(over_budget)?;
         let mut wanted = Vec::new();
-        for alarm in all.alarms_from(&view.namespace, &query.from) {
+        for alarm in all.alarms_from(&ctx.namespace, &query.from) {
             let is_child = match &parent_rule {
                 Some(rule) => rule.has_child(&alarm.name, steps).map_err(over_budget)?,
                 None => query.children_of.is_none(),
@@ -133,7 +133,7 @@ impl Read for DescribeAlarms {
             if wanted.len() > query.size {
                 break;
             }
-            view.work.pause().await?;
+            ctx.work.pause().await?;
         }
         let length = page_length(wanted.iter().map(|alarm| alarm_bytes(alarm)), query.size);
         let (found, next_token) = page(wanted.into_iter(), length, |alarm| validate::token(&alarm.name));
@@ -161,22 +161,22 @@ fn metric_query(input: DescribeAlarmsForMetricInput, _: &Namespace) -> Result<Me
 }
 
 impl Read for DescribeAlarmsForMetric {
-    async fn act(query: Authorized<'_, MetricQuery>, view: &View<'_>) -> Result<AlarmsOfMetric, ApiError> {
+    async fn act(query: Authorized<'_, MetricQuery>, ctx: &RequestContext<'_>) -> Result<AlarmsOfMetric, ApiError> {
         let is_wanted = |alarm: &Alarm| {
             let Watched::Metric(watch) = &alarm.terms.watched else { return false };
-            view.work.steps.take(ALARM_STEPS + metric_bytes(&watch.metric) as u64);
+            ctx.work.steps.take(ALARM_STEPS + metric_bytes(&watch.metric) as u64);
             watch.metric.clone().sorted() == query.metric
                 && query.statistic.is_none_or(|statistic| Statistic::parse(&watch.statistic) == Some(statistic))
                 && query.period.is_none_or(|period| period == i64::from(watch.period_seconds))
                 && (query.unit.is_none() || query.unit == watch.unit)
         };
         let (mut found, mut bytes) = (Vec::new(), 0);
-        for alarm in view.state().monitoring().alarms_from(&view.namespace, "") {
+        for alarm in ctx.state().monitoring().alarms_from(&ctx.namespace, "") {
             if is_wanted(alarm) {
                 bytes += alarm_bytes(alarm);
                 found.push(Described(alarm.clone()));
             }
-            view.work.pause().await?;
+            ctx.work.pause().await?;
         }
         if bytes > UNPAGED_BYTES {
             return Err(refused("The alarms on this metric are too large for one response. Use DescribeAlarms."));
@@ -212,17 +212,17 @@ fn history_query(input: DescribeAlarmHistoryInput, _: &Namespace) -> Result<Hist
 }
 
 impl Read for DescribeAlarmHistory {
-    async fn act(query: Authorized<'_, HistoryQuery>, view: &View<'_>) -> Result<History, ApiError> {
+    async fn act(query: Authorized<'_, HistoryQuery>, ctx: &RequestContext<'_>) -> Result<History, ApiError> {
         let is_left = |sequence: u64, from: u64| if query.is_ascending { sequence >= from } else { sequence <= from };
         let is_wanted = |event: &&Arc<AlarmEvent>| {
-            view.work.steps.take(32);
+            ctx.work.steps.take(32);
             query.alarm.as_ref().is_none_or(|name| **name == *event.alarm)
                 && query.types.contains(&event.is_composite)
                 && query.kind.is_none_or(|kind| kind == event.kind)
                 && query.times.contains(&event.at)
                 && query.from.is_none_or(|from| is_left(event.sequence, from))
         };
-        let wanted = view.state().monitoring().alarm_events(&view.namespace).filter(is_wanted).cloned().map(Item);
+        let wanted = ctx.state().monitoring().alarm_events(&ctx.namespace).filter(is_wanted).cloned().map(Item);
         let token = |item: &Item| item.0.sequence.to_string();
         let (items, next_token) =
             if query.is_ascending { page(wanted, query.size, token) } else { page(wanted.rev(), query.size, token) };

@@ -11,7 +11,7 @@ use state::{Command, Datum, KeyState, PutPoints, SecretUid, State, TidyMonitorin
 use types::{Decimal, Month, Namespace, Region, Timestamp};
 
 use super::{Monitor, propose};
-use crate::pipeline::Door;
+use crate::pipeline::Pipeline;
 use crate::pipeline::replicated::Replicated;
 use crate::rotation::rotate_secret::describe as describe_rotation;
 
@@ -22,24 +22,24 @@ const ESTIMATE_EVERY: Duration = Duration::from_hours(6);
 const POINTS_AT_ONCE: usize = 1_000;
 
 /// Works until the service is gone.
-pub(super) async fn run(door: Weak<Door<Replica>>, sink_lag: impl Fn() -> u64) {
+pub(super) async fn run(pipeline: Weak<Pipeline<Replica>>, sink_lag: impl Fn() -> u64) {
     let mut estimated = Timestamp::ZERO;
     loop {
         tokio::time::sleep(MEASURE_EVERY).await;
-        let Some(door) = door.upgrade() else { return };
-        let (published, now) = (door.replicated.local_state(), door.clock.now());
+        let Some(pipeline) = pipeline.upgrade() else { return };
+        let (published, now) = (pipeline.replicated.local_state(), pipeline.clock.now());
         let cluster = published.state.cluster().filter(|_| published.state.is_monitored());
         // Facts of the cluster are metrics of the first account, in the default region.
-        let Some((cluster, region)) = cluster.zip(door.regions.first()) else { continue };
+        let Some((cluster, region)) = cluster.zip(pipeline.regions.first()) else { continue };
         let home = Namespace { account: cluster.account, region: region.clone() };
         if let lag @ 1.. = sink_lag() {
-            put(&door, &[Gauge::AuditSinkLag.reading(home.clone(), lag, now)]).await;
+            put(&pipeline, &[Gauge::AuditSinkLag.reading(home.clone(), lag, now)]).await;
         }
-        if door.replicated.leading_term().is_none() {
+        if pipeline.replicated.leading_term().is_none() {
             continue;
         }
-        let sealed = sealed_nodes(&door.replicated).await;
-        let prices = door
+        let sealed = sealed_nodes(&pipeline.replicated).await;
+        let prices = pipeline
             .extension::<OnceLock<Monitor>>()
             .get()
             .filter(|_| now.since(estimated) >= ESTIMATE_EVERY)
@@ -55,8 +55,8 @@ pub(super) async fn run(door: Weak<Door<Replica>>, sink_lag: impl Fn() -> u64) {
             gauges.measure("SealedNodes", [(home, Gauge::SealedNodes, sealed.into())]);
             gauges.changes(&published.state, now)
         });
-        put(&door, &changes.await.unwrap_or_default()).await;
-        tidy(&door).await;
+        put(&pipeline, &changes.await.unwrap_or_default()).await;
+        tidy(&pipeline).await;
     }
 }
 
@@ -109,21 +109,23 @@ fn charges(state: &State, prices: &Prices, region: &Region, now: Timestamp) -> V
     sums.into_iter().map(|(home, sum)| (home, Gauge::EstimatedCharges(prices.currency.clone()), sum)).collect()
 }
 
-async fn put(door: &Door<Replica>, data: &[Datum]) {
+async fn put(pipeline: &Pipeline<Replica>, data: &[Datum]) {
     let of_accounts = data.chunk_by(|one, next| one.home.account == next.home.account);
     for data in of_accounts.flat_map(|data| data.chunks(POINTS_AT_ONCE)) {
-        if !propose(door, Command::PutPoints(PutPoints { account: data[0].home.account, data: data.to_vec() })).await {
+        if !propose(pipeline, Command::PutPoints(PutPoints { account: data[0].home.account, data: data.to_vec() }))
+            .await
+        {
             return;
         }
     }
 }
 
-async fn tidy(door: &Door<Replica>) {
-    let (published, now) = (door.replicated.local_state(), door.clock.now());
+async fn tidy(pipeline: &Pipeline<Replica>) {
+    let (published, now) = (pipeline.replicated.local_state(), pipeline.clock.now());
     // One clock alone may be wrong, and what ends here is gone for good.
     if tasks::blocking(move || published.state.monitoring().has_to_tidy(now)).await == Ok(true)
-        && let Some(not_after) = door.replicated.agreed_time().await
+        && let Some(not_after) = pipeline.replicated.agreed_time().await
     {
-        propose(door, Command::TidyMonitoring(TidyMonitoring { not_after })).await;
+        propose(pipeline, Command::TidyMonitoring(TidyMonitoring { not_after })).await;
     }
 }

@@ -14,7 +14,7 @@ use super::workers::offload;
 use crate::pipeline::authorize::Authorized;
 use crate::pipeline::macros::{no_resource, use_case};
 use crate::pipeline::validate::Constraints;
-use crate::pipeline::{Read, View};
+use crate::pipeline::{Read, RequestContext};
 
 /// Records that one search of the trail reads.
 const WINDOW_RECORDS: usize = 1_000;
@@ -45,16 +45,16 @@ fn groups_query(input: DescribeLogGroupsInput, _: &Namespace) -> Result<GroupsQu
 }
 
 impl Read for DescribeLogGroups {
-    async fn act(query: Authorized<'_, GroupsQuery>, view: &View<'_>) -> Result<Groups, ApiError> {
-        let filters = view.state().monitoring().filters_from(&view.namespace, "").count();
-        let group = Group { arn: Subject::log_group(&view.namespace, LOG_GROUP).arn, created: created(view), filters };
+    async fn act(query: Authorized<'_, GroupsQuery>, ctx: &RequestContext<'_>) -> Result<Groups, ApiError> {
+        let filters = ctx.state().monitoring().filters_from(&ctx.namespace, "").count();
+        let group = Group { arn: Subject::log_group(&ctx.namespace, LOG_GROUP).arn, created: created(ctx), filters };
         Ok(Groups(Vec::from_iter(query.0.then_some(group))))
     }
 }
 
 /// Time when the cluster began, which made its default key then.
-fn created(view: &View<'_>) -> u64 {
-    let key = view.state().cluster().and_then(|cluster| view.state().encryption_key(&cluster.default_key));
+fn created(ctx: &RequestContext<'_>) -> u64 {
+    let key = ctx.state().cluster().and_then(|cluster| ctx.state().encryption_key(&cluster.default_key));
     key.map_or(0, |key| key.created.as_millis())
 }
 
@@ -86,10 +86,10 @@ fn streams_query(input: DescribeLogStreamsInput, home: &Namespace) -> Result<On<
 }
 
 impl Read for DescribeLogStreams {
-    async fn act(request: Authorized<'_, On<bool>>, view: &View<'_>) -> Result<Streams, ApiError> {
+    async fn act(request: Authorized<'_, On<bool>>, ctx: &RequestContext<'_>) -> Result<Streams, ApiError> {
         request.subject.must_be_the_log_group()?;
-        let name = stream_of(&view.namespace);
-        let stream = Stream { arn: format!("{}:log-stream:{name}", request.subject.arn), name, created: created(view) };
+        let name = stream_of(&ctx.namespace);
+        let stream = Stream { arn: format!("{}:log-stream:{name}", request.subject.arn), name, created: created(ctx) };
         Ok(Streams(Vec::from_iter(request.asked.then_some(stream))))
     }
 }
@@ -132,18 +132,18 @@ fn events_query(input: FilterLogEventsInput, home: &Namespace) -> Result<On<Even
 }
 
 impl Read for FilterLogEvents {
-    async fn act(request: Authorized<'_, On<EventsQuery>>, view: &View<'_>) -> Result<Events, ApiError> {
+    async fn act(request: Authorized<'_, On<EventsQuery>>, ctx: &RequestContext<'_>) -> Result<Events, ApiError> {
         request.subject.must_be_the_log_group()?;
-        let (query, now, began) = (&request.asked, view.now.as_millis(), Instant::now());
+        let (query, now, began) = (&request.asked, ctx.now.as_millis(), Instant::now());
         let earliest = now.saturating_sub(DAYS * 24 * 60 * 60 * 1_000).max(query.from);
         let from = query.after.map_or(earliest, |after| after.time.as_millis().max(earliest));
         let end = query.until.min(now.saturating_sub(ARRIVAL_MS));
         let mut windows = Windows { from, end, crowded: None };
         let mut scan =
-            Scan { query: query.clone(), stream: stream_of(&view.namespace), events: Vec::new(), bytes: 0, last: None };
+            Scan { query: query.clone(), stream: stream_of(&ctx.namespace), events: Vec::new(), bytes: 0, last: None };
         while query.has_stream && windows.from <= end {
-            let (records, through) = windows.next(view).await?;
-            let scanned = offload(view, move |steps| (scan.add(&records, steps), scan));
+            let (records, through) = windows.next(ctx).await?;
+            let scanned = offload(ctx, move |steps| (scan.add(&records, steps), scan));
             let is_full;
             (is_full, scan) = scanned.await?;
             match (is_full, scan.last) {
@@ -207,18 +207,18 @@ struct Windows {
 
 impl Windows {
     /// The records of the next window, the newest one first, and the last millisecond of the window.
-    async fn next(&mut self, view: &View<'_>) -> Result<(Vec<Located>, u64), ApiError> {
+    async fn next(&mut self, ctx: &RequestContext<'_>) -> Result<(Vec<Located>, u64), ApiError> {
         loop {
             let crowded = self.crowded.filter(|crowded| *crowded >= self.from);
             let until = crowded.map_or(self.end, |crowded| self.from.midpoint(crowded));
-            let mut page = find(view, self.from, until, None).await?;
+            let mut page = find(ctx, self.from, until, None).await?;
             if page.next.is_some() && until > self.from {
                 self.crowded = Some(page.records.last().map_or(until, |oldest| oldest.place.time.as_millis()));
                 continue;
             }
             // One millisecond cannot be halved.
             while let Some(before) = page.next {
-                let more = find(view, self.from, until, Some(before)).await?;
+                let more = find(ctx, self.from, until, Some(before)).await?;
                 page.records.extend(more.records);
                 page.next = more.next;
             }
@@ -228,10 +228,10 @@ impl Windows {
     }
 }
 
-async fn find(view: &View<'_>, from: u64, until: u64, before: Option<Place>) -> Result<Page, ApiError> {
+async fn find(ctx: &RequestContext<'_>, from: u64, until: u64, before: Option<Place>) -> Result<Page, ApiError> {
     let search = Search {
-        account: Some(view.namespace.account),
-        region: Some(view.namespace.region.as_str().to_owned()),
+        account: Some(ctx.namespace.account),
+        region: Some(ctx.namespace.region.as_str().to_owned()),
         attributes: Vec::new(),
         from: Timestamp::from_millis(from),
         until: Timestamp::from_millis(until),
@@ -240,7 +240,7 @@ async fn find(view: &View<'_>, from: u64, until: u64, before: Option<Place>) -> 
     };
     let unreadable =
         |why: &str| ApiError::new(ErrorCode::ServiceUnavailable, format!("The audit trail cannot be read: {why}."));
-    let found = tokio::time::timeout_at(view.deadline.into(), view.recording.trail.find(&search)).await;
+    let found = tokio::time::timeout_at(ctx.deadline.into(), ctx.recording.trail.find(&search)).await;
     found.map_err(|_| unreadable("the search took too long"))?.map_err(|why| unreadable(&why.0))
 }
 

@@ -16,7 +16,7 @@ use super::workers::offload;
 use crate::pipeline::authorize::Authorized;
 use crate::pipeline::macros::{changes, no_resource, use_case};
 use crate::pipeline::validate::Constraints;
-use crate::pipeline::{Read, View};
+use crate::pipeline::{Read, RequestContext};
 
 // Source of the bounds: CloudWatch Logs API reference.
 const FILTER_NAME: std::ops::RangeInclusive<usize> = 1..=512;
@@ -35,16 +35,16 @@ changes! {
     type Change = Option<Command>;
 
     /// Makes or replaces a filter. It counts the records from now on.
-    PutMetricFilter(PutMetricFilterInput => On<(Arc<str>, FilterTerms)>) -> () = new_filter, change = |request, view| {
+    PutMetricFilter(PutMetricFilterInput => On<(Arc<str>, FilterTerms)>) -> () = new_filter, change = |request, ctx| {
         request.subject.must_be_the_log_group()?;
         let (name, terms) = request.asked.clone();
-        Ok(Some(Command::PutMetricFilter(state::PutMetricFilter { home: view.namespace.clone(), name, terms: Some(terms) })))
+        Ok(Some(Command::PutMetricFilter(state::PutMetricFilter { home: ctx.namespace.clone(), name, terms: Some(terms) })))
     };
     /// Deletes a filter. Its points stay.
-    DeleteMetricFilter(DeleteMetricFilterInput => On<Arc<str>>) -> () = named_filter, change = |request, view| {
+    DeleteMetricFilter(DeleteMetricFilterInput => On<Arc<str>>) -> () = named_filter, change = |request, ctx| {
         request.subject.must_be_the_log_group()?;
-        let (home, name) = (view.namespace.clone(), request.asked.clone());
-        match view.state().monitoring().filter(&home, &name) {
+        let (home, name) = (ctx.namespace.clone(), request.asked.clone());
+        match ctx.state().monitoring().filter(&home, &name) {
             Some(_) => Ok(Some(Command::PutMetricFilter(state::PutMetricFilter { home, name, terms: None }))),
             None => Err(ApiError::new(ErrorCode::ResourceNotFound, "The specified metric filter does not exist.")),
         }
@@ -120,7 +120,7 @@ fn filters_query(input: DescribeMetricFiltersInput, home: &Namespace) -> Result<
 }
 
 impl Read for DescribeMetricFilters {
-    async fn act(request: Authorized<'_, On<FiltersQuery>>, view: &View<'_>) -> Result<Filters, ApiError> {
+    async fn act(request: Authorized<'_, On<FiltersQuery>>, ctx: &RequestContext<'_>) -> Result<Filters, ApiError> {
         request.subject.must_be_the_log_group()?;
         let query = &request.asked;
         let is = |wanted: &Option<String>, text: &str| wanted.as_ref().is_none_or(|wanted| wanted == text);
@@ -130,7 +130,7 @@ impl Read for DescribeMetricFilters {
                 && is(&query.namespace, &metric.namespace)
                 && is(&query.metric_name, &metric.name)
         };
-        let wanted = view.state().monitoring().filters_from(&view.namespace, &query.from).filter(is_wanted);
+        let wanted = ctx.state().monitoring().filters_from(&ctx.namespace, &query.from).filter(is_wanted);
         let (filters, next_token) =
             page(wanted.cloned().map(Listed), query.size, |filter| validate::token(&filter.0.name));
         Ok(Filters { filters, next_token })
@@ -152,9 +152,9 @@ fn trial(input: TestMetricFilterInput, _: &Namespace) -> Result<Trial, ApiError>
 }
 
 impl Read for TestMetricFilter {
-    async fn act(trial: Authorized<'_, Trial>, view: &View<'_>) -> Result<Matches, ApiError> {
+    async fn act(trial: Authorized<'_, Trial>, ctx: &RequestContext<'_>) -> Result<Matches, ApiError> {
         let (pattern, texts) = (trial.pattern.clone(), trial.texts.clone());
-        let tested = offload(view, move |steps| {
+        let tested = offload(ctx, move |steps| {
             let mut found = Vec::new();
             for (number, text) in (1..).zip(texts.iter()) {
                 if pattern.matches(&Text::new(text), steps).map_err(over_budget)? {

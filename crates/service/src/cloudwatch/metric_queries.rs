@@ -18,7 +18,7 @@ use super::workers::offload;
 use crate::pipeline::authorize::Authorized;
 use crate::pipeline::macros::{no_resource, use_case};
 use crate::pipeline::validate::Constraints;
-use crate::pipeline::{Read, View};
+use crate::pipeline::{Read, RequestContext};
 
 // Source of the bounds: CloudWatch API reference.
 const QUERIES: usize = 500;
@@ -41,7 +41,7 @@ use_case! {
 
 no_resource!(DataQuery, StatisticsQuery, ListQuery);
 
-/// The part of a [`View`] that a query needs on a worker thread.
+/// The part of a [`RequestContext`] that a query needs on a worker thread.
 struct Snapshot {
     all: Monitoring,
     home: Namespace,
@@ -50,11 +50,11 @@ struct Snapshot {
 
 /// Runs a query on a worker thread.
 async fn run<T: Send + 'static>(
-    view: &View<'_>,
+    ctx: &RequestContext<'_>,
     query: impl FnOnce(&Snapshot, &Steps) -> Result<T, OverBudget> + Send + 'static,
 ) -> Result<T, ApiError> {
-    let snapshot = Snapshot { all: view.state().monitoring().clone(), home: view.namespace.clone(), now: view.now };
-    offload(view, move |steps| query(&snapshot, steps)).await?.map_err(over_budget)
+    let snapshot = Snapshot { all: ctx.state().monitoring().clone(), home: ctx.namespace.clone(), now: ctx.now };
+    offload(ctx, move |steps| query(&snapshot, steps)).await?.map_err(over_budget)
 }
 
 /// A metric in periods of some length.
@@ -239,9 +239,9 @@ impl DataQuery {
 }
 
 impl Read for GetMetricData {
-    async fn act(request: Authorized<'_, DataQuery>, view: &View<'_>) -> Result<Results, ApiError> {
+    async fn act(request: Authorized<'_, DataQuery>, ctx: &RequestContext<'_>) -> Result<Results, ApiError> {
         let request = DataQuery::clone(&request);
-        run(view, move |snapshot, steps| request.results(snapshot, steps)).await
+        run(ctx, move |snapshot, steps| request.results(snapshot, steps)).await
     }
 }
 
@@ -303,9 +303,9 @@ impl StatisticsQuery {
 }
 
 impl Read for GetMetricStatistics {
-    async fn act(query: Authorized<'_, StatisticsQuery>, view: &View<'_>) -> Result<Datapoints, ApiError> {
+    async fn act(query: Authorized<'_, StatisticsQuery>, ctx: &RequestContext<'_>) -> Result<Datapoints, ApiError> {
         let query = StatisticsQuery::clone(&query);
-        run(view, move |snapshot, steps| query.datapoints(snapshot, steps)).await
+        run(ctx, move |snapshot, steps| query.datapoints(snapshot, steps)).await
     }
 }
 
@@ -337,11 +337,11 @@ fn list_query(input: ListMetricsInput, _: &Namespace) -> Result<ListQuery, ApiEr
 }
 
 impl Read for ListMetrics {
-    async fn act(query: Authorized<'_, ListQuery>, view: &View<'_>) -> Result<Metrics, ApiError> {
-        let all = view.state().monitoring();
+    async fn act(query: Authorized<'_, ListQuery>, ctx: &RequestContext<'_>) -> Result<Metrics, ApiError> {
+        let all = ctx.state().monitoring();
         let is = |wanted: &Option<String>, text: &str| wanted.as_ref().is_none_or(|wanted| wanted == text);
         let holds = |series: &Series| {
-            let last = all.point_before(series.uid, view.now.next());
+            let last = all.point_before(series.uid, ctx.now.next());
             series.kind == SeriesKind::Gauge && last.is_some_and(|point| point.count > Decimal::ZERO)
         };
         let is_wanted = |series: &Series| {
@@ -351,21 +351,21 @@ impl Read for ListMetrics {
             is(&query.namespace, namespace)
                 && is(&query.name, name)
                 && query.dimensions.iter().all(has)
-                && (view.now.since(series.last).as_secs() <= query.seconds || holds(series))
+                && (ctx.now.since(series.last).as_secs() <= query.seconds || holds(series))
         };
-        let left = all.series_from(&view.namespace, &Metric::default());
+        let left = all.series_from(&ctx.namespace, &Metric::default());
         let left = left.skip_while(|series| query.from.is_some_and(|from| series.uid != from));
         let mut wanted: Vec<&Arc<Series>> = Vec::new();
         for series in left {
             let comparisons = query.dimensions.len() * series.metric.dimensions.len();
-            view.work.steps.take((256 + 16 * comparisons + metric_bytes(&series.metric) / 8) as u64);
+            ctx.work.steps.take((256 + 16 * comparisons + metric_bytes(&series.metric) / 8) as u64);
             if is_wanted(series) && wanted.last().is_none_or(|last| last.metric != series.metric) {
                 wanted.push(series);
             }
             if wanted.len() > METRICS_PAGE {
                 break;
             }
-            view.work.pause().await?;
+            ctx.work.pause().await?;
         }
         let length = page_length(wanted.iter().map(|series| metric_bytes(&series.metric)), METRICS_PAGE);
         let (found, next_token) = page(wanted.into_iter(), length, |series| series.uid.to_string());

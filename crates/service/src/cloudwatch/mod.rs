@@ -67,7 +67,7 @@ pub(crate) use self::targets::LOG_GROUP;
 pub(crate) use self::topics::{CreateTopic, DeleteTopic, GetTopicAttributes, ListTopics, SetTopicAttributes};
 pub(crate) use self::usage::GetUsageReport;
 use self::workers::Workers;
-use crate::pipeline::Door;
+use crate::pipeline::Pipeline;
 use crate::pipeline::egress::{Destinations, Reach};
 use crate::pipeline::replicated::Replicated;
 use crate::service::Service;
@@ -130,28 +130,28 @@ impl Service {
         receivers.reach = self.reach(destinations, ports);
         let receivers = Arc::new(receivers);
         let (rules, workers) = (Arc::<RuleCache>::default(), Workers::for_requests());
-        self.door.extension::<OnceLock<Monitor>>().get_or_init(|| Monitor {
+        self.pipeline.extension::<OnceLock<Monitor>>().get_or_init(|| Monitor {
             receivers: receivers.clone(),
             prices,
             rules: rules.clone(),
             workers,
         });
-        let door = Arc::downgrade(&self.door);
+        let pipeline = Arc::downgrade(&self.pipeline);
         if !skips_counting {
-            tasks::spawn(audit_metrics::run(door.clone()));
+            tasks::spawn(audit_metrics::run(pipeline.clone()));
         }
-        tasks::spawn(gauges::run(door.clone(), sink_lag));
-        tasks::spawn(alarm_evaluation::run(door.clone(), rules));
-        tasks::spawn(delivery::run(door, receivers));
+        tasks::spawn(gauges::run(pipeline.clone(), sink_lag));
+        tasks::spawn(alarm_evaluation::run(pipeline.clone(), rules));
+        tasks::spawn(delivery::run(pipeline, receivers));
     }
 }
 
 /// Proposes a command of the cluster itself, and returns whether it was carried out.
-async fn propose(door: &Door<impl Replicated>, command: Command) -> bool {
-    let decided_at = door.replicated.local_state().applied_index;
+async fn propose(pipeline: &Pipeline<impl Replicated>, command: Command) -> bool {
+    let decided_at = pipeline.replicated.local_state().applied_index;
     let id = ProposalId::new(decided_at, key_service::random());
     let proposal = Proposal { id, principal: Principal::System, decided_at, command };
-    let receipt = door.replicated.propose(proposal, Instant::now() + limits::REQUEST_DEADLINE).await;
+    let receipt = pipeline.replicated.propose(proposal, Instant::now() + limits::REQUEST_DEADLINE).await;
     receipt.is_ok_and(|receipt| receipt.outcome.is_ok())
 }
 

@@ -12,7 +12,7 @@ use super::targets::{On, Subject};
 use super::validate::invalid;
 use crate::pipeline::authorize::Authorized;
 use crate::pipeline::macros::use_case;
-use crate::pipeline::{Plan, View, Write};
+use crate::pipeline::{Plan, RequestContext, Write};
 
 // Source of the bounds: SNS API reference, Publish.
 const MESSAGE_BYTES: usize = 256 << 10;
@@ -63,13 +63,13 @@ fn attribute(given: MessageAttributeInput) -> Option<MessageAttribute> {
 }
 
 impl Write for Publish {
-    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Published>, ApiError> {
-        let (topic, text) = (request.subject.existing_topic(view)?, request.asked.clone());
+    fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Published>, ApiError> {
+        let (topic, text) = (request.subject.existing_topic(ctx)?, request.asked.clone());
         let (home, decided_on) = (topic.home.clone(), topic.changed_at);
         Ok(Plan::Propose(Command::Publish(state::Publish { home, topic: topic.name.clone(), decided_on, text })))
     }
 
-    fn output(applied: Applied, request: &Self::Request, _: &View<'_>) -> Option<Published> {
+    fn output(applied: Applied, request: &Self::Request, _: &RequestContext<'_>) -> Option<Published> {
         (applied == Applied::Noted).then(|| Published(request.asked.id.to_string()))
     }
 }

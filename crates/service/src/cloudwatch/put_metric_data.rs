@@ -6,7 +6,7 @@ use state::{Command, Datum, Point, PutPoints, SeriesKind};
 use types::{ApiError, Decimal, ErrorCode, Namespace, Timestamp, limits};
 
 use super::validate::{self, NAME, combination, invalid, missing};
-use crate::pipeline::View;
+use crate::pipeline::RequestContext;
 use crate::pipeline::authorize::{Conditions, Object, Target};
 use crate::pipeline::macros::changes;
 use crate::pipeline::validate::Constraints;
@@ -39,11 +39,11 @@ impl Target for NewPoints {
         None
     }
 
-    fn object<'v>(&'v self, _: &'v View<'_>) -> Object<'v> {
+    fn object<'v>(&'v self, _: &'v RequestContext<'_>) -> Object<'v> {
         Object::Any
     }
 
-    fn conditions<'v>(&'v self, conditions: &mut Conditions<'_, 'v>, _: &'v View<'_>) {
+    fn conditions<'v>(&'v self, conditions: &mut Conditions<'_, 'v>, _: &'v RequestContext<'_>) {
         conditions.set("cloudwatch:namespace", self.namespace.as_str());
     }
 }
@@ -144,14 +144,14 @@ fn number(given: f64, member: &str) -> Result<Decimal, ApiError> {
     decimal(given).ok_or_else(|| invalid(format!("The numbers of {member} must be between -10^20 and 10^20.")))
 }
 
-fn plan(request: &NewPoints, view: &View<'_>) -> Result<Option<Command>, ApiError> {
+fn plan(request: &NewPoints, ctx: &RequestContext<'_>) -> Result<Option<Command>, ApiError> {
     let mut data = Vec::new();
     for (datum, at) in &request.data {
-        let at = at.unwrap_or(view.now);
-        if at.plus_days(OLDEST_DAYS) < view.now || at.since(view.now).as_secs() > AHEAD_SECONDS {
+        let at = at.unwrap_or(ctx.now);
+        if at.plus_days(OLDEST_DAYS) < ctx.now || at.since(ctx.now).as_secs() > AHEAD_SECONDS {
             return Err(invalid("A Timestamp must be within the past two weeks, or at most two hours ahead."));
         }
         data.push(Datum { point: Point { at, ..datum.point.clone() }, ..datum.clone() });
     }
-    Ok((!data.is_empty()).then_some(Command::PutPoints(PutPoints { account: view.namespace.account, data })))
+    Ok((!data.is_empty()).then_some(Command::PutPoints(PutPoints { account: ctx.namespace.account, data })))
 }

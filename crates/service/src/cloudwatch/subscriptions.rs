@@ -22,7 +22,7 @@ use crate::pipeline::authorize::{Action, Authorized, Conditions, Object, Target}
 use crate::pipeline::caller::{Answer, Caller};
 use crate::pipeline::macros::{changes, no_resource, use_case};
 use crate::pipeline::replicated::Replicated;
-use crate::pipeline::{Door, Plan, Read, UseCase, View, Write};
+use crate::pipeline::{Pipeline, Plan, Read, RequestContext, UseCase, Write};
 
 const PAGE: usize = 100;
 const FILTER_POLICY_BYTES: usize = 8 << 10;
@@ -47,15 +47,15 @@ changes! {
 
     /// Ends a subscription, if it is there.
     Unsubscribe(UnsubscribeInput => On<String>) -> () = |input, home| subscription(input.subscription_arn, home),
-        change = |request, view| {
-            let topic = request.subject.find_topic(view).filter(|topic| topic.subscription(&request.asked).is_some());
+        change = |request, ctx| {
+            let topic = request.subject.find_topic(ctx).filter(|topic| topic.subscription(&request.asked).is_some());
             Ok(topic.map(|topic| with_subscriptions(topic, |all| all.retain(|one| *one.id != *request.asked))))
         };
     /// Changes an attribute of a subscription.
     SetSubscriptionAttributes(SetSubscriptionAttributesInput => On<NewAttribute>) -> () = new_attribute,
-        change = |request, view| {
+        change = |request, ctx| {
             let NewAttribute { id, name, value } = &request.asked;
-            let (topic, known) = existing(&request.subject, id, view)?;
+            let (topic, known) = existing(&request.subject, id, ctx)?;
             let mut changed = known.clone();
             set(&mut changed, name, value)?;
             if name.starts_with("FilterPolicy") {
@@ -65,7 +65,7 @@ changes! {
         };
 }
 
-impl<R: Replicated> Door<R> {
+impl<R: Replicated> Pipeline<R> {
     /// Subscribes a receiver, if the operator allows it. The name of a host is resolved only for a proved caller, and
     /// only a caller that may subscribe learns the result.
     pub(crate) async fn subscribe(
@@ -103,11 +103,11 @@ impl Target for NewSubscription {
         self.topic.resource()
     }
 
-    fn object<'v>(&'v self, view: &'v View<'_>) -> Object<'v> {
-        self.topic.object(view)
+    fn object<'v>(&'v self, ctx: &'v RequestContext<'_>) -> Object<'v> {
+        self.topic.object(ctx)
     }
 
-    fn conditions<'v>(&'v self, conditions: &mut Conditions<'_, 'v>, _: &'v View<'_>) {
+    fn conditions<'v>(&'v self, conditions: &mut Conditions<'_, 'v>, _: &'v RequestContext<'_>) {
         conditions.set("sns:Protocol", &*self.subscription.protocol);
         conditions.set("sns:Endpoint", self.bare_endpoint.as_str());
     }
@@ -136,12 +136,12 @@ impl<const IS_ALLOWED: bool> UseCase for Subscribe<IS_ALLOWED> {
 }
 
 impl<const IS_ALLOWED: bool> Write for Subscribe<IS_ALLOWED> {
-    fn plan(request: &Authorized<'_, NewSubscription>, view: &View<'_>) -> Result<Plan<Subscribed>, ApiError> {
-        let (topic, new) = (request.topic.existing_topic(view)?, &request.subscription);
+    fn plan(request: &Authorized<'_, NewSubscription>, ctx: &RequestContext<'_>) -> Result<Plan<Subscribed>, ApiError> {
+        let (topic, new) = (request.topic.existing_topic(ctx)?, &request.subscription);
         if !IS_ALLOWED {
             return Err(invalid(NOT_ALLOWED));
         }
-        if view.state().level() < new.level() {
+        if ctx.state().level() < new.level() {
             return Err(invalid(NOT_FINAL));
         }
         let all = &topic.terms.subscriptions;
@@ -161,7 +161,7 @@ impl<const IS_ALLOWED: bool> Write for Subscribe<IS_ALLOWED> {
         }
     }
 
-    fn output(applied: Applied, request: &NewSubscription, _: &View<'_>) -> Option<Subscribed> {
+    fn output(applied: Applied, request: &NewSubscription, _: &RequestContext<'_>) -> Option<Subscribed> {
         (applied == Applied::Noted).then(|| Subscribed(format!("{}:{}", request.topic.arn, request.subscription.id)))
     }
 }
@@ -213,8 +213,12 @@ fn subscription(arn: Option<String>, home: &Namespace) -> Result<On<String>, Api
     Ok(Subject::topic_by_arn(home, "SubscriptionArn", Some(topic.to_owned()))?.with(id.to_owned()))
 }
 
-fn existing<'v>(topic: &Subject, id: &str, view: &'v View<'_>) -> Result<(&'v Topic, &'v Subscription), ApiError> {
-    let found = topic.find_topic(view).and_then(|topic| Some((topic.as_ref(), topic.subscription(id)?)));
+fn existing<'v>(
+    topic: &Subject,
+    id: &str,
+    ctx: &'v RequestContext<'_>,
+) -> Result<(&'v Topic, &'v Subscription), ApiError> {
+    let found = topic.find_topic(ctx).and_then(|topic| Some((topic.as_ref(), topic.subscription(id)?)));
     found.ok_or_else(|| ApiError::new(ErrorCode::NotFound, "Subscription does not exist"))
 }
 
@@ -231,8 +235,8 @@ fn new_attribute(input: SetSubscriptionAttributesInput, home: &Namespace) -> Res
 }
 
 impl Read for GetSubscriptionAttributes {
-    async fn act(request: Authorized<'_, On<String>>, view: &View<'_>) -> Result<Attributes, ApiError> {
-        let (topic, found) = existing(&request.subject, &request.asked, view)?;
+    async fn act(request: Authorized<'_, On<String>>, ctx: &RequestContext<'_>) -> Result<Attributes, ApiError> {
+        let (topic, found) = existing(&request.subject, &request.asked, ctx)?;
         let scope = if found.filters_body { "MessageBody" } else { "MessageAttributes" };
         let filter = found
             .filter_policy
@@ -263,8 +267,8 @@ fn listing(input: ListSubscriptionsInput, _: &Namespace) -> Result<Listing, ApiE
 }
 
 impl Read for ListSubscriptions {
-    async fn act(request: Authorized<'_, Listing>, view: &View<'_>) -> Result<Subscriptions, ApiError> {
-        let topics = view.state().monitoring().topics_from(&view.namespace, &request.0);
+    async fn act(request: Authorized<'_, Listing>, ctx: &RequestContext<'_>) -> Result<Subscriptions, ApiError> {
+        let topics = ctx.state().monitoring().topics_from(&ctx.namespace, &request.0);
         let topics = topics.filter(|topic| !topic.terms.subscriptions.is_empty());
         let (topics, next_token) =
             page(topics, PAGE / limits::SUBSCRIPTIONS_PER_TOPIC, |topic| validate::token(&topic.name));
@@ -273,8 +277,8 @@ impl Read for ListSubscriptions {
 }
 
 impl Read for ListSubscriptionsByTopic {
-    async fn act(request: Authorized<'_, On<()>>, view: &View<'_>) -> Result<Subscriptions, ApiError> {
-        Ok(Subscriptions { listed: listed(request.subject.existing_topic(view)?).collect(), next_token: None })
+    async fn act(request: Authorized<'_, On<()>>, ctx: &RequestContext<'_>) -> Result<Subscriptions, ApiError> {
+        Ok(Subscriptions { listed: listed(request.subject.existing_topic(ctx)?).collect(), next_token: None })
     }
 }
 

@@ -13,7 +13,7 @@ use super::validate::{self, invalid};
 use crate::pipeline::authorize::Authorized;
 use crate::pipeline::macros::{changes, use_case};
 use crate::pipeline::validate::Constraints;
-use crate::pipeline::{Read, View};
+use crate::pipeline::{Read, RequestContext};
 use crate::secrets::messages::TagInput;
 
 use_case! {
@@ -46,22 +46,22 @@ changes! {
 }
 
 impl Read for ListAlarmTags {
-    async fn act(request: Authorized<'_, On<()>>, view: &View<'_>) -> Result<Tags, ApiError> {
+    async fn act(request: Authorized<'_, On<()>>, ctx: &RequestContext<'_>) -> Result<Tags, ApiError> {
         // A deleted alarm has no tags, and is no error. Source: recorded from AWS.
         let was_there =
-            || view.state().monitoring().alarm_events(&view.namespace).any(|event| event.alarm == request.subject.name);
-        tags_after(&request, view).or_else(|error| was_there().then(Vec::new).ok_or(error)).map(Tags)
+            || ctx.state().monitoring().alarm_events(&ctx.namespace).any(|event| event.alarm == request.subject.name);
+        tags_after(&request, ctx).or_else(|error| was_there().then(Vec::new).ok_or(error)).map(Tags)
     }
 }
 
 impl Read for ListTopicTags {
-    async fn act(request: Authorized<'_, On<()>>, view: &View<'_>) -> Result<Tags, ApiError> {
-        tags_after(&request, view).map(Tags)
+    async fn act(request: Authorized<'_, On<()>>, ctx: &RequestContext<'_>) -> Result<Tags, ApiError> {
+        tags_after(&request, ctx).map(Tags)
     }
 }
 
 impl Read for ListLogGroupTags {
-    async fn act(request: Authorized<'_, On<()>>, _: &View<'_>) -> Result<LogGroupTags, ApiError> {
+    async fn act(request: Authorized<'_, On<()>>, _: &RequestContext<'_>) -> Result<LogGroupTags, ApiError> {
         request.subject.must_be_the_log_group().map(|()| LogGroupTags(BTreeMap::new()))
     }
 }
@@ -87,10 +87,10 @@ fn untag(subject: Subject, given: Option<Vec<String>>) -> Result<On<()>, ApiErro
 }
 
 /// The tags that the subject has after a request.
-fn tags_after(request: &On<()>, view: &View<'_>) -> Result<Vec<Tag>, ApiError> {
+fn tags_after(request: &On<()>, ctx: &RequestContext<'_>) -> Result<Vec<Tag>, ApiError> {
     let none = || ApiError::new(ErrorCode::ResourceNotFound, "Resource does not exist");
     let stays = |tag: &&Tag| !request.tag_keys.contains(&tag.key) && request.tags.iter().all(|new| new.key != tag.key);
-    let kept = request.subject.tags(view).ok_or_else(none)?.iter().filter(stays);
+    let kept = request.subject.tags(ctx).ok_or_else(none)?.iter().filter(stays);
     let tags: Vec<Tag> = kept.chain(&request.tags).cloned().collect();
     if tags.len() > limits::TAGS_PER_REQUEST {
         return Err(invalid(format!("A resource has at most {} tags.", limits::TAGS_PER_REQUEST)));
@@ -98,13 +98,13 @@ fn tags_after(request: &On<()>, view: &View<'_>) -> Result<Vec<Tag>, ApiError> {
     Ok(tags)
 }
 
-fn retag_alarm(request: &On<()>, view: &View<'_>) -> Result<Option<Command>, ApiError> {
-    let tags = tags_after(request, view)?;
-    Ok(request.subject.find_alarm(view).and_then(|alarm| edit(view, vec![alarm.edit(AlarmChange::Retag { tags })])))
+fn retag_alarm(request: &On<()>, ctx: &RequestContext<'_>) -> Result<Option<Command>, ApiError> {
+    let tags = tags_after(request, ctx)?;
+    Ok(request.subject.find_alarm(ctx).and_then(|alarm| edit(ctx, vec![alarm.edit(AlarmChange::Retag { tags })])))
 }
 
-fn retag_topic(request: &On<()>, view: &View<'_>) -> Result<Option<Command>, ApiError> {
-    let (tags, topic) = (tags_after(request, view)?, request.subject.existing_topic(view)?);
+fn retag_topic(request: &On<()>, ctx: &RequestContext<'_>) -> Result<Option<Command>, ApiError> {
+    let (tags, topic) = (tags_after(request, ctx)?, request.subject.existing_topic(ctx)?);
     Ok(Some(Command::PutTopic(topic.with(Some(TopicTerms { tags, ..topic.terms.clone() })))))
 }
 

@@ -6,7 +6,7 @@ use state::{Alarm, Topic};
 use types::{ApiError, ErrorCode, Namespace, Tag};
 
 use super::validate::invalid;
-use crate::pipeline::View;
+use crate::pipeline::RequestContext;
 use crate::pipeline::authorize::{Conditions, Object, Target};
 
 /// Name of the only log group.
@@ -79,17 +79,17 @@ impl Subject {
         On { subject: self, tags: Vec::new(), tag_keys: Vec::new(), asked }
     }
 
-    pub(super) fn find_alarm<'v>(&self, view: &'v View<'_>) -> Option<&'v Arc<Alarm>> {
-        view.state().monitoring().alarm(&view.namespace, &self.name)
+    pub(super) fn find_alarm<'v>(&self, ctx: &'v RequestContext<'_>) -> Option<&'v Arc<Alarm>> {
+        ctx.state().monitoring().alarm(&ctx.namespace, &self.name)
     }
 
-    pub(super) fn find_topic<'v>(&self, view: &'v View<'_>) -> Option<&'v Arc<Topic>> {
-        view.state().monitoring().topic(&view.namespace, &self.name)
+    pub(super) fn find_topic<'v>(&self, ctx: &'v RequestContext<'_>) -> Option<&'v Arc<Topic>> {
+        ctx.state().monitoring().topic(&ctx.namespace, &self.name)
     }
 
     /// The topic, which must be there.
-    pub(super) fn existing_topic<'v>(&self, view: &'v View<'_>) -> Result<&'v Arc<Topic>, ApiError> {
-        self.find_topic(view).ok_or_else(|| ApiError::new(ErrorCode::NotFound, "Topic does not exist"))
+    pub(super) fn existing_topic<'v>(&self, ctx: &'v RequestContext<'_>) -> Result<&'v Arc<Topic>, ApiError> {
+        self.find_topic(ctx).ok_or_else(|| ApiError::new(ErrorCode::NotFound, "Topic does not exist"))
     }
 
     /// Refuses every log group but the one that there is.
@@ -99,10 +99,10 @@ impl Subject {
     }
 
     /// The tags; `None` if the subject does not exist.
-    pub(super) fn tags<'v>(&self, view: &'v View<'_>) -> Option<&'v [Tag]> {
+    pub(super) fn tags<'v>(&self, ctx: &'v RequestContext<'_>) -> Option<&'v [Tag]> {
         match self.kind {
-            Kind::Alarm => self.find_alarm(view).map(|alarm| alarm.tags.as_slice()),
-            Kind::Topic => self.find_topic(view).map(|topic| topic.terms.tags.as_slice()),
+            Kind::Alarm => self.find_alarm(ctx).map(|alarm| alarm.tags.as_slice()),
+            Kind::Topic => self.find_topic(ctx).map(|topic| topic.terms.tags.as_slice()),
             Kind::LogGroup => None,
         }
     }
@@ -113,9 +113,9 @@ impl Target for Subject {
         Some(&self.arn)
     }
 
-    fn object<'v>(&'v self, view: &'v View<'_>) -> Object<'v> {
+    fn object<'v>(&'v self, ctx: &'v RequestContext<'_>) -> Object<'v> {
         if let Kind::Topic = self.kind
-            && let Some(topic) = self.find_topic(view)
+            && let Some(topic) = self.find_topic(ctx)
         {
             return Object::Topic { arn: &self.arn, topic };
         }
@@ -124,7 +124,7 @@ impl Target for Subject {
             Kind::LogGroup => format!("{}:*", self.arn).into(),
             Kind::Alarm | Kind::Topic => self.arn.as_str().into(),
         };
-        Object::Named { arn, tags: self.tags(view).unwrap_or_default() }
+        Object::Named { arn, tags: self.tags(ctx).unwrap_or_default() }
     }
 }
 
@@ -133,11 +133,11 @@ impl<T> Target for On<T> {
         self.subject.resource()
     }
 
-    fn object<'v>(&'v self, view: &'v View<'_>) -> Object<'v> {
-        self.subject.object(view)
+    fn object<'v>(&'v self, ctx: &'v RequestContext<'_>) -> Object<'v> {
+        self.subject.object(ctx)
     }
 
-    fn conditions<'v>(&'v self, conditions: &mut Conditions<'_, 'v>, _: &'v View<'_>) {
+    fn conditions<'v>(&'v self, conditions: &mut Conditions<'_, 'v>, _: &'v RequestContext<'_>) {
         match self.tag_keys.as_slice() {
             [] => conditions.request_tags(&self.tags),
             keys => conditions.set_many("aws:TagKeys", keys.iter().map(|key| &**key)),

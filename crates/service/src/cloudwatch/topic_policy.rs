@@ -14,7 +14,7 @@ use types::{AccountId, ApiError, Steps, Timestamp};
 use super::new_id;
 use super::validate::invalid;
 use crate::iam::principals::missing_principal;
-use crate::pipeline::View;
+use crate::pipeline::RequestContext;
 use crate::pipeline::authorize::authorize_alarm;
 
 /// Source: the quotas of Amazon SNS.
@@ -46,14 +46,14 @@ impl TopicPolicy {
     }
 
     /// Binds the policy to the users and roles that it names, which must exist.
-    pub(super) fn document(&self, view: &View<'_>) -> Result<Document, ApiError> {
-        if let Some(id) = view.state().gone_principal(&self.policy) {
+    pub(super) fn document(&self, ctx: &RequestContext<'_>) -> Result<Document, ApiError> {
+        if let Some(id) = ctx.state().gone_principal(&self.policy) {
             return Err(rejected(&format!("the principal {id} has been deleted")));
         }
-        if let Some(missing) = missing_principal(&self.text, &self.policy, view) {
+        if let Some(missing) = missing_principal(&self.text, &self.policy, ctx) {
             return Err(rejected(&missing.to_string()));
         }
-        let document = view.state().topic_policy_document(view.namespace.account, self.text.clone());
+        let document = ctx.state().topic_policy_document(ctx.namespace.account, self.text.clone());
         document.map_err(|error| rejected(&error.message))
     }
 }
@@ -63,9 +63,9 @@ fn rejected(cause: &str) -> ApiError {
 }
 
 /// Returns the value of the attribute `Policy`.
-pub(super) fn policy_text(topic: &Topic, view: &View<'_>) -> String {
+pub(super) fn policy_text(topic: &Topic, ctx: &RequestContext<'_>) -> String {
     match &topic.terms.policy {
-        Some(document) => view.state().shown(topic.home.account, document).to_string(),
+        Some(document) => ctx.state().shown(topic.home.account, document).to_string(),
         None => default_policy(&topic.arn(), topic.home.account).to_string(),
     }
 }
@@ -101,11 +101,14 @@ pub(super) fn state_edit(all: &Monitoring, alarm: &Alarm, next: NewState, now: T
 }
 
 /// Returns the edits for the first of `changes`, and for as many of the others as fit into the budget of a plan.
-pub(super) fn state_edits(changes: impl Iterator<Item = (Arc<Alarm>, NewState)>, view: &View<'_>) -> Vec<AlarmEdit> {
+pub(super) fn state_edits(
+    changes: impl Iterator<Item = (Arc<Alarm>, NewState)>,
+    ctx: &RequestContext<'_>,
+) -> Vec<AlarmEdit> {
     let steps = Steps::new(PLAN_STEPS);
     let affordable = changes.take_while(|_| !steps.are_spent());
-    let all = view.state().monitoring();
-    let edits = affordable.map(|(alarm, next)| state_edit(all, &alarm, next, view.now, &steps)).collect();
-    view.work.steps.take(PLAN_STEPS - steps.left());
+    let all = ctx.state().monitoring();
+    let edits = affordable.map(|(alarm, next)| state_edit(all, &alarm, next, ctx.now, &steps)).collect();
+    ctx.work.steps.take(PLAN_STEPS - steps.left());
     edits
 }

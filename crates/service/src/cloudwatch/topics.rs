@@ -15,7 +15,7 @@ use super::topic_policy::{TopicPolicy, policy_text};
 use super::validate::{self, invalid};
 use crate::pipeline::authorize::{Action, Authorized, also_allowed, may_tag};
 use crate::pipeline::macros::{changes, no_resource, use_case};
-use crate::pipeline::{Plan, Read, View, Write};
+use crate::pipeline::{Plan, Read, RequestContext, Write};
 
 const DISPLAY_NAME: &str = "DisplayName";
 const DISPLAY_NAME_CHARS: usize = 100;
@@ -38,11 +38,11 @@ changes! {
 
     /// Deletes a topic with its subscriptions, if it is there.
     DeleteTopic(DeleteTopicInput => On<()>) -> () = |input, home| topic(input.topic_arn, home),
-        change = |request, view| Ok(request.subject.find_topic(view).map(|topic| Command::PutTopic(topic.with(None))));
+        change = |request, ctx| Ok(request.subject.find_topic(ctx).map(|topic| Command::PutTopic(topic.with(None))));
     /// Changes the display name or the policy of a topic.
-    SetTopicAttributes(SetTopicAttributesInput => On<Settings>) -> () = new_attribute, change = |request, view| {
-        let topic = request.subject.existing_topic(view)?;
-        let terms = changed_terms(request, &topic.terms, view)?;
+    SetTopicAttributes(SetTopicAttributesInput => On<Settings>) -> () = new_attribute, change = |request, ctx| {
+        let topic = request.subject.existing_topic(ctx)?;
+        let terms = changed_terms(request, &topic.terms, ctx)?;
         Ok((terms != topic.terms).then(|| Command::PutTopic(topic.with(Some(terms)))))
     };
 }
@@ -135,28 +135,32 @@ fn new_attribute(input: SetTopicAttributesInput, home: &Namespace) -> Result<On<
 ///
 /// A policy grants permissions, so setting one needs `sns:AddPermission`. Otherwise a caller who may only rename a topic
 /// could subscribe to it.
-fn changed_terms(request: &On<Settings>, before: &TopicTerms, view: &View<'_>) -> Result<TopicTerms, ApiError> {
+fn changed_terms(
+    request: &On<Settings>,
+    before: &TopicTerms,
+    ctx: &RequestContext<'_>,
+) -> Result<TopicTerms, ApiError> {
     let mut terms = before.clone();
     if let Some(display_name) = &request.asked.display_name {
         terms.display_name = display_name.clone();
     }
     if let Some(policy) = request.asked.policy.as_ref().filter(|policy| policy.is_some() || before.policy.is_some()) {
-        also_allowed(view, Action::AddTopicPermission, request)?;
-        terms.policy = policy.as_ref().map(|policy| policy.document(view)).transpose()?;
+        also_allowed(ctx, Action::AddTopicPermission, request)?;
+        terms.policy = policy.as_ref().map(|policy| policy.document(ctx)).transpose()?;
     }
     Ok(terms)
 }
 
 impl Write for CreateTopic {
-    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<NamedTopic>, ApiError> {
-        may_tag(view, Action::TagTopic, &request.tags, &**request)?;
-        let Some(known) = request.subject.find_topic(view) else {
+    fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<NamedTopic>, ApiError> {
+        may_tag(ctx, Action::TagTopic, &request.tags, &**request)?;
+        let Some(known) = request.subject.find_topic(ctx) else {
             let tagged = TopicTerms { tags: request.tags.clone(), ..TopicTerms::default() };
-            let terms = Some(changed_terms(request, &tagged, view)?);
-            let (home, name) = (view.namespace.clone(), request.subject.name.clone());
+            let terms = Some(changed_terms(request, &tagged, ctx)?);
+            let (home, name) = (ctx.namespace.clone(), request.subject.name.clone());
             return Ok(Plan::Propose(Command::PutTopic(PutTopic { home, name, decided_on: 0, terms })));
         };
-        if changed_terms(request, &known.terms, view)? != known.terms {
+        if changed_terms(request, &known.terms, ctx)? != known.terms {
             return Err(invalid(
                 "Invalid parameter: Attributes Reason: Topic already exists with different attributes",
             ));
@@ -167,27 +171,27 @@ impl Write for CreateTopic {
         Ok(Plan::Answer(NamedTopic(known.arn())))
     }
 
-    fn output(applied: Applied, request: &Self::Request, _: &View<'_>) -> Option<NamedTopic> {
+    fn output(applied: Applied, request: &Self::Request, _: &RequestContext<'_>) -> Option<NamedTopic> {
         (applied == Applied::Noted).then(|| NamedTopic(request.subject.arn.clone()))
     }
 }
 
 impl Read for ListTopics {
-    async fn act(_: Authorized<'_, AllTopics>, view: &View<'_>) -> Result<Topics, ApiError> {
+    async fn act(_: Authorized<'_, AllTopics>, ctx: &RequestContext<'_>) -> Result<Topics, ApiError> {
         Ok(Topics(
-            view.state().monitoring().topics_from(&view.namespace, "").map(|topic| NamedTopic(topic.arn())).collect(),
+            ctx.state().monitoring().topics_from(&ctx.namespace, "").map(|topic| NamedTopic(topic.arn())).collect(),
         ))
     }
 }
 
 impl Read for GetTopicAttributes {
-    async fn act(request: Authorized<'_, On<()>>, view: &View<'_>) -> Result<Attributes, ApiError> {
-        let topic = request.subject.existing_topic(view)?;
+    async fn act(request: Authorized<'_, On<()>>, ctx: &RequestContext<'_>) -> Result<Attributes, ApiError> {
+        let topic = request.subject.existing_topic(ctx)?;
         Ok(Attributes::of([
             ("TopicArn", topic.arn()),
             ("Owner", topic.home.account.to_string()),
             (DISPLAY_NAME, topic.terms.display_name.to_string()),
-            (POLICY, policy_text(topic, view)),
+            (POLICY, policy_text(topic, ctx)),
             ("TracingConfig", "PassThrough".to_owned()),
             ("SubscriptionsConfirmed", topic.terms.subscriptions.len().to_string()),
             ("SubscriptionsPending", "0".to_owned()),

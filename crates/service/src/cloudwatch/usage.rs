@@ -13,7 +13,7 @@ use super::Monitor;
 use super::validate::refused;
 use crate::pipeline::authorize::{Action, Authorized, Object, Target, also_allowed};
 use crate::pipeline::macros::use_case;
-use crate::pipeline::{Read, View};
+use crate::pipeline::{Read, RequestContext};
 
 use_case! {
     /// Reports the usage of a month and its cost.
@@ -31,7 +31,7 @@ impl Target for UsageQuery {
         None
     }
 
-    fn object<'v>(&'v self, _: &'v View<'_>) -> Object<'v> {
+    fn object<'v>(&'v self, _: &'v RequestContext<'_>) -> Object<'v> {
         Object::Any
     }
 
@@ -48,18 +48,18 @@ fn parse(input: GetUsageReportInput, _: &Namespace) -> Result<UsageQuery, ApiErr
 }
 
 /// Returns whether the caller may see other accounts, whose lines name their principals and tags.
-fn sees_all_accounts(query: &UsageQuery, view: &View<'_>) -> Result<bool, ApiError> {
+fn sees_all_accounts(query: &UsageQuery, ctx: &RequestContext<'_>) -> Result<bool, ApiError> {
     let of_all = UsageQuery { month: query.month, by: query.by.clone(), scope: Scope::AllAccounts };
-    match also_allowed(view, Action::DescribeUsage, &of_all) {
-        Ok(()) => Ok(view.state().is_first_account(view.namespace.account)),
+    match also_allowed(ctx, Action::DescribeUsage, &of_all) {
+        Ok(()) => Ok(ctx.state().is_first_account(ctx.namespace.account)),
         Err(error) if error.code == ErrorCode::AccessDenied => Ok(false),
         Err(error) => Err(error),
     }
 }
 
 impl Read for GetUsageReport {
-    async fn act(query: Authorized<'_, UsageQuery>, view: &View<'_>) -> Result<UsageReport, ApiError> {
-        let (state, now, account) = (view.state().clone(), view.now, view.namespace.account);
+    async fn act(query: Authorized<'_, UsageQuery>, ctx: &RequestContext<'_>) -> Result<UsageReport, ApiError> {
+        let (state, now, account) = (ctx.state().clone(), ctx.now, ctx.namespace.account);
         if !state.is_monitored() {
             let text = "Usage is counted once the upgrade is final: `conclave cluster upgrade finalize`.";
             return Err(ApiError::new(ErrorCode::InvalidRequest, text));
@@ -70,10 +70,10 @@ impl Read for GetUsageReport {
             return Err(refused(format!("Usage is known for the months from {} to {}.", kept.start(), kept.end())));
         }
         let prices =
-            view.extension::<OnceLock<Monitor>>().get().map(|monitor| monitor.prices.clone()).unwrap_or_default();
-        let only = (!sees_all_accounts(&query, view)?).then_some(account);
+            ctx.extension::<OnceLock<Monitor>>().get().map(|monitor| monitor.prices.clone()).unwrap_or_default();
+        let only = (!sees_all_accounts(&query, ctx)?).then_some(account);
         // The report looks at every secret.
-        let made = super::workers::offload(view, move |_| {
+        let made = super::workers::offload(ctx, move |_| {
             let report = report(&state, only, month, &by, &prices, now);
             let lines = report.lines.into_iter().map(Listed).collect();
             let is_estimated = month == Month::of(now);

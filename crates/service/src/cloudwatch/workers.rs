@@ -6,7 +6,7 @@ use tasks::{FairPool, PoolLimits};
 use types::{AccountId, ApiError, ErrorCode, Steps};
 
 use super::Monitor;
-use crate::pipeline::View;
+use crate::pipeline::RequestContext;
 
 /// Jobs that run at once. Each account gets one thread, and accounts take turns when both are busy.
 const THREADS: usize = 2;
@@ -50,16 +50,16 @@ impl Workers {
 /// # Errors
 /// Those of [`Workers::run`], and ServiceUnavailable after the request's deadline.
 pub(super) async fn offload<T: Send + 'static>(
-    view: &View<'_>,
+    ctx: &RequestContext<'_>,
     job: impl FnOnce(&Steps) -> T + Send + 'static,
 ) -> Result<T, ApiError> {
-    let work = view.work.clone();
+    let work = ctx.work.clone();
     let job = move || job(&work.steps);
-    let Some(monitor) = view.extension::<OnceLock<Monitor>>().get() else {
+    let Some(monitor) = ctx.extension::<OnceLock<Monitor>>().get() else {
         return tasks::blocking(job).await.map_err(|_| ErrorCode::InternalService.into());
     };
-    let finished = monitor.workers.run(view.namespace.account, job);
-    tokio::time::timeout_at(view.deadline.into(), finished).await.map_err(|_| ErrorCode::ServiceUnavailable)?
+    let finished = monitor.workers.run(ctx.namespace.account, job);
+    tokio::time::timeout_at(ctx.deadline.into(), finished).await.map_err(|_| ErrorCode::ServiceUnavailable)?
 }
 
 #[cfg(test)]

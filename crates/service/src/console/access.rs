@@ -16,7 +16,7 @@ use crate::pipeline::authorize::{Action, Authorized, Object, SecretObject, also_
 use crate::pipeline::macros::{no_resource, use_case};
 use crate::pipeline::resource_id::secret_target;
 use crate::pipeline::validate::Constraints;
-use crate::pipeline::{Read, View};
+use crate::pipeline::{Read, RequestContext};
 use crate::secrets::backed_up::no_policy;
 use crate::secrets::key_uses;
 use crate::secrets::targets::CurrentValue;
@@ -63,10 +63,10 @@ fn question(input: ListAllowedPrincipalsInput, home: &Namespace) -> Result<Quest
 }
 
 impl Read for ListAllowedPrincipals {
-    async fn act(question: Authorized<'_, Question>, view: &View<'_>) -> Result<Principals, ApiError> {
+    async fn act(question: Authorized<'_, Question>, ctx: &RequestContext<'_>) -> Result<Principals, ApiError> {
         // The answer quotes the secret's policy.
-        also_allowed(view, Action::GetResourcePolicy, &question.of)?;
-        let (state, account, secret) = (view.state(), view.namespace.account, view.secret(&question.of.secret)?);
+        also_allowed(ctx, Action::GetResourcePolicy, &question.of)?;
+        let (state, account, secret) = (ctx.state(), ctx.namespace.account, ctx.secret(&question.of.secret)?);
         let stored = || state.shown_resource_policy(secret).map(|text| text.to_string());
         let text = question.draft.clone().or_else(stored).filter(|text| !text.trim().is_empty());
         let written = text
@@ -77,7 +77,7 @@ impl Read for ListAllowedPrincipals {
         let draft = question.draft.as_ref().map(|_| written.clone().map_or_else(no_policy, Ok)).transpose()?;
         let draft = draft.map(|draft| Arc::new(draft.resolve(|arn| state.id_of_arn(arn))));
         let object =
-            Object::Secret(SecretObject { policy: draft.as_ref(), ..SecretObject::of(&question.of.secret, view) });
+            Object::Secret(SecretObject { policy: draft.as_ref(), ..SecretObject::of(&question.of.secret, ctx) });
 
         let session = SessionName::parse("explained").map_err(|_| ErrorCode::InternalService)?;
         let root = Principal::Root(account);
@@ -90,20 +90,20 @@ impl Read for ListAllowedPrincipals {
             [(root.clone(), root.arn(), "root", "root".to_owned())].into_iter().chain(users).chain(roles).collect();
         let mut allowed = Vec::new();
         for (principal, arn, kind, name) in own {
-            let terms = terms(view, &view.as_if_by(principal, &view.namespace), question.action, &object);
+            let terms = terms(ctx, &ctx.as_if_by(principal, &ctx.namespace), question.action, &object);
             allowed.extend(terms.map(|terms| Allowed { arn, kind, name, terms }));
-            view.work.steps.take(STEPS_PER_PRINCIPAL);
-            view.work.pause().await?;
+            ctx.work.steps.take(STEPS_PER_PRINCIPAL);
+            ctx.work.pause().await?;
         }
         let Some((policy, text)) = written.zip(text) else { return Ok(Principals(allowed)) };
         for (name, owner, arn) in strangers(&text).into_iter().filter(|(_, owner, _)| *owner != account) {
-            if let Some(mut terms) = terms_of_stranger(view, question.action, (&object, &policy), (owner, &arn)) {
+            if let Some(mut terms) = terms_of_stranger(ctx, question.action, (&object, &policy), (owner, &arn)) {
                 terms.conditions.push(THEIR_ACCOUNT.to_owned());
                 let arn = if name == "*" { name.clone() } else { arn };
                 allowed.push(Allowed { arn, kind: "other account", name, terms });
             }
-            view.work.steps.take(STEPS_PER_PRINCIPAL);
-            view.work.pause().await?;
+            ctx.work.steps.take(STEPS_PER_PRINCIPAL);
+            ctx.work.pause().await?;
         }
         Ok(Principals(allowed))
     }
@@ -144,23 +144,23 @@ fn own_question(
 }
 
 impl Read for ExplainOwnAccess {
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Denials, ApiError> {
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Denials, ApiError> {
         let ForEverybody((of, actions)) = &*request;
         let denial = |action: &Action| {
             let decided = match action {
-                Action::GetSecretValue => also_allowed(view, *action, &CurrentValue::Named(&of.secret)),
-                _ => also_allowed(view, *action, of),
+                Action::GetSecretValue => also_allowed(ctx, *action, &CurrentValue::Named(&of.secret)),
+                _ => also_allowed(ctx, *action, of),
             };
-            let decided = decided.and_then(|()| may_use_keys(*action, of, view));
+            let decided = decided.and_then(|()| may_use_keys(*action, of, ctx));
             decided.err().map(|error| (action.name().to_owned(), error.message.into_owned()))
         };
         Ok(Denials(actions.iter().filter_map(denial).collect()))
     }
 }
 
-fn may_use_keys(action: Action, of: &OfSecret, view: &View<'_>) -> Result<(), ApiError> {
-    let uses = view.secret(&of.secret).map(|secret| key_uses(action, secret, view.state())).unwrap_or_default();
-    uses.into_iter().try_for_each(|used| may_use_key(view, used.action, used.key, || used.context))
+fn may_use_keys(action: Action, of: &OfSecret, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
+    let uses = ctx.secret(&of.secret).map(|secret| key_uses(action, secret, ctx.state())).unwrap_or_default();
+    uses.into_iter().try_for_each(|used| may_use_key(ctx, used.action, used.key, || used.context))
 }
 
 pub(crate) struct Principals(Vec<Allowed>);

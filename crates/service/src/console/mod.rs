@@ -18,7 +18,7 @@ pub(crate) use secret_history::{DescribeSecretHistory, PreviewSchedule};
 pub(crate) use sign_in::CreateConsoleLink;
 pub use sign_in::{ConsolePlace, SessionTimes, SignIn, Visitor};
 
-use crate::pipeline::View;
+use crate::pipeline::RequestContext;
 use crate::pipeline::authorize::{Object, Target};
 
 /// A request that every proved caller may make: it tells or gives nothing that the caller does not have.
@@ -29,7 +29,7 @@ impl<T> Target for ForEverybody<T> {
         None
     }
 
-    fn object<'v>(&'v self, _: &'v View<'_>) -> Object<'v> {
+    fn object<'v>(&'v self, _: &'v RequestContext<'_>) -> Object<'v> {
         Object::Nothing
     }
 }

@@ -43,7 +43,7 @@ pub(crate) struct Load(Mutex<VecDeque<LoadSample>>);
 impl Service {
     /// Notes the load of the last ten seconds.
     pub fn note_load(&self, sample: LoadSample) {
-        let mut samples = self.door.extension::<Load>().0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut samples = self.pipeline.extension::<Load>().0.lock().unwrap_or_else(PoisonError::into_inner);
         if samples.len() == KEPT {
             samples.pop_front();
         }
@@ -71,8 +71,8 @@ impl Administration for DescribeNodeLoad {
 
     async fn perform(span: Authorized<'_, Span>, service: &Service, _: &Principal) -> Result<NodeLoad, ApiError> {
         let (samples, now) = (
-            service.door.extension::<Load>().0.lock().unwrap_or_else(PoisonError::into_inner),
-            service.door.clock.now(),
+            service.pipeline.extension::<Load>().0.lock().unwrap_or_else(PoisonError::into_inner),
+            service.pipeline.clock.now(),
         );
         let recent: Vec<&LoadSample> = samples.iter().filter(|sample| now.since(sample.time) <= span.0).collect();
         let samples = recent.chunks(recent.len().div_ceil(SHOWN).max(1)).map(mean).collect();

@@ -22,7 +22,7 @@ use crate::pipeline::authorize::{Action, Authorized, authorize};
 use crate::pipeline::caller::{Answer, Caller};
 use crate::pipeline::macros::{changes, use_case};
 use crate::pipeline::replicated::Replicated;
-use crate::pipeline::{Door, Plan, Read, View, Write};
+use crate::pipeline::{Pipeline, Plan, Read, RequestContext, Write};
 
 /// Hashes that a node computes at once, with 64 MiB each, and those that may wait. A hash is short, so one client may
 /// use both slots: waiters are served round-robin, and the busiest client loses its place in a full queue.
@@ -45,15 +45,15 @@ changes! {
     /// Gives a user another password, or demands one.
     UpdateLoginProfile(UpdateLoginProfileInput => Asked) -> ()
         = |input, _| asked(Some(input.user_name.unwrap_or_default()), input.password, input.password_reset_required),
-        change = |request, view| {
-            let (user, known) = existing(request, view)?;
+        change = |request, ctx| {
+            let (user, known) = existing(request, ctx)?;
             let hash = request.hash.clone().unwrap_or_else(|| known.password.hash.clone());
             let must_change = request.must_change.unwrap_or(known.password.must_change);
             Ok(Some(put(user, known.changed_at, Some(Password { hash, must_change }))))
         };
     /// Takes a user's password away.
     DeleteLoginProfile(DeleteLoginProfileInput => Asked) -> () = |input, _| asked(input.user_name, None, None),
-        change = |request, view| existing(request, view).map(|(user, known)| Some(put(user, known.changed_at, None)));
+        change = |request, ctx| existing(request, ctx).map(|(user, known)| Some(put(user, known.changed_at, None)));
 }
 
 /// The stand-in for the hash of a password that is too short or too long.
@@ -79,15 +79,18 @@ fn asked(user_name: Option<String>, hash: Option<Plaintext>, must_change: Option
     on_login_profile(user_name, PasswordAsked { hash: hash.map(|hash| hash.expose_secret().into()), must_change })
 }
 
-fn user<'v>(request: &Asked, view: &'v View<'_>) -> Result<&'v Arc<User>, ApiError> {
-    view.state().user(&id_of(&request.entity, view)?).ok_or_else(|| ErrorCode::InternalService.into())
+fn user<'v>(request: &Asked, ctx: &'v RequestContext<'_>) -> Result<&'v Arc<User>, ApiError> {
+    ctx.state().user(&id_of(&request.entity, ctx)?).ok_or_else(|| ErrorCode::InternalService.into())
 }
 
-fn existing<'v>(request: &Asked, view: &'v View<'_>) -> Result<(&'v Arc<User>, &'v Arc<LoginProfile>), ApiError> {
-    let user = user(request, view)?;
+fn existing<'v>(
+    request: &Asked,
+    ctx: &'v RequestContext<'_>,
+) -> Result<(&'v Arc<User>, &'v Arc<LoginProfile>), ApiError> {
+    let user = user(request, ctx)?;
     let none =
         || ApiError::new(ErrorCode::NoSuchEntity, format!("Login Profile for User {} cannot be found.", user.name));
-    Ok((user, view.state().login_profile(&user.id).ok_or_else(none)?))
+    Ok((user, ctx.state().login_profile(&user.id).ok_or_else(none)?))
 }
 
 fn put(user: &User, decided_on: u64, password: Option<Password>) -> Command {
@@ -95,9 +98,9 @@ fn put(user: &User, decided_on: u64, password: Option<Password>) -> Command {
 }
 
 impl Write for CreateLoginProfile {
-    fn plan(request: &Authorized<'_, Asked>, view: &View<'_>) -> Result<Plan<Described>, ApiError> {
-        let user = user(request, view)?;
-        if view.state().login_profile(&user.id).is_some() {
+    fn plan(request: &Authorized<'_, Asked>, ctx: &RequestContext<'_>) -> Result<Plan<Described>, ApiError> {
+        let user = user(request, ctx)?;
+        if ctx.state().login_profile(&user.id).is_some() {
             let text = format!("Login Profile for user {} already exists.", user.name);
             return Err(ApiError::new(ErrorCode::EntityAlreadyExists, text));
         }
@@ -108,10 +111,10 @@ impl Write for CreateLoginProfile {
         Ok(Plan::Propose(put(user, 0, Some(password))))
     }
 
-    fn output(applied: Applied, request: &Asked, view: &View<'_>) -> Option<Described> {
+    fn output(applied: Applied, request: &Asked, ctx: &RequestContext<'_>) -> Option<Described> {
         let profile = Profile {
-            user: user(request, view).ok()?.name.clone(),
-            created: view.now,
+            user: user(request, ctx).ok()?.name.clone(),
+            created: ctx.now,
             must_change: request.must_change == Some(true),
         };
         (applied == Applied::Noted).then_some(Described(profile))
@@ -119,8 +122,8 @@ impl Write for CreateLoginProfile {
 }
 
 impl Read for GetLoginProfile {
-    async fn act(request: Authorized<'_, Asked>, view: &View<'_>) -> Result<Described, ApiError> {
-        let (user, known) = existing(&request, view)?;
+    async fn act(request: Authorized<'_, Asked>, ctx: &RequestContext<'_>) -> Result<Described, ApiError> {
+        let (user, known) = existing(&request, ctx)?;
         Ok(Described(Profile {
             user: user.name.clone(),
             created: known.created,
@@ -141,8 +144,8 @@ enum Client {
 }
 
 impl Client {
-    fn of(view: &View<'_>) -> Self {
-        view.principal.account().map_or(Self::Unauthenticated(view.caller.peer.map(Source::from)), Self::Account)
+    fn of(ctx: &RequestContext<'_>) -> Self {
+        ctx.principal.account().map_or(Self::Unauthenticated(ctx.caller.peer.map(Source::from)), Self::Account)
     }
 }
 
@@ -176,7 +179,7 @@ impl Hashing {
     }
 }
 
-impl<R: Replicated> Door<R> {
+impl<R: Replicated> Pipeline<R> {
     pub(crate) async fn create_login_profile(
         &self,
         caller: &Caller,
@@ -227,10 +230,10 @@ impl<R: Replicated> Door<R> {
     ) -> Result<Plaintext, ApiError> {
         let client = {
             let _turn = self.enter(caller)?;
-            let view = self.view_past_barrier(caller, record).await?;
-            self.throttle.charge(&view.principal, caller.arrived)?;
-            authorize(&view, action, &asked(user_name, None, None)?, &mut record.decision)?;
-            Client::of(&view)
+            let ctx = self.view_past_barrier(caller, record).await?;
+            self.throttle.charge(&ctx.principal, caller.arrived)?;
+            authorize(&ctx, action, &asked(user_name, None, None)?, &mut record.decision)?;
+            Client::of(&ctx)
         };
         self.extension::<Hashing>().hash(client, typed).await
     }
@@ -255,32 +258,32 @@ impl<R: Replicated> Door<R> {
     ) -> Result<Answer<()>, ApiError> {
         let _turn = self.enter(caller)?;
         record.must_be_recordable()?;
-        let view = self.view_past_barrier(caller, record).await?;
-        self.throttle.charge(&view.principal, caller.arrived)?;
+        let ctx = self.view_past_barrier(caller, record).await?;
+        self.throttle.charge(&ctx.principal, caller.arrived)?;
         let request = asked(None, None, None)?;
-        authorize(&view, Action::ChangePassword, &request, &mut record.decision)?;
-        let (user, known) = existing(&request, &view)?;
-        if !self.is_password(&view, Some(known), input.old_password.unwrap_or_else(unfit)).await? {
+        authorize(&ctx, Action::ChangePassword, &request, &mut record.decision)?;
+        let (user, known) = existing(&request, &ctx)?;
+        if !self.is_password(&ctx, Some(known), input.old_password.unwrap_or_else(unfit)).await? {
             return Err(ApiError::new(ErrorCode::AccessDenied, WRONG_OLD));
         }
-        let applied_index = self.set_password(&view, user, known, input.new_password.unwrap_or_else(unfit)).await?;
+        let applied_index = self.set_password(&ctx, user, known, input.new_password.unwrap_or_else(unfit)).await?;
         Ok(Answer { output: (), applied_index, age: None })
     }
 
     /// Checks a password, and has all nodes count a wrong one. While the user has to wait, none is right.
     pub(super) async fn is_password(
         &self,
-        view: &View<'_>,
+        ctx: &RequestContext<'_>,
         known: Option<&Arc<LoginProfile>>,
         typed: Plaintext,
     ) -> Result<bool, ApiError> {
         let hash = known.map(|known| known.password.hash.clone());
         let is_right = self
             .extension::<Hashing>()
-            .run(Client::of(view), move || password::verify(typed.expose_secret(), hash.as_deref()))
+            .run(Client::of(ctx), move || password::verify(typed.expose_secret(), hash.as_deref()))
             .await?;
         let (user, decided_on) = (known.map(|known| known.user), known.map_or(0, |known| known.changed_at));
-        let itself = view.as_if_by(Principal::System, &view.namespace);
+        let itself = ctx.as_if_by(Principal::System, &ctx.namespace);
         let (outcome, _) =
             self.propose(&itself, Command::NotePassword(NotePassword { user, decided_on, is_right })).await?;
         Ok(is_right && outcome.is_ok())
@@ -289,16 +292,16 @@ impl<R: Replicated> Door<R> {
     /// Gives a user the password that the user has chosen, and returns the log index of the change.
     pub(super) async fn set_password(
         &self,
-        view: &View<'_>,
+        ctx: &RequestContext<'_>,
         user: &User,
         known: &LoginProfile,
         typed: Plaintext,
     ) -> Result<u64, ApiError> {
-        let hash = Some(self.extension::<Hashing>().hash(Client::of(view), typed).await?)
+        let hash = Some(self.extension::<Hashing>().hash(Client::of(ctx), typed).await?)
             .filter(|hash| !hash.is_empty())
             .ok_or_else(violation)?;
         let password = Password { hash: hash.expose_secret().into(), must_change: false };
-        match self.propose(view, put(user, known.changed_at, Some(password))).await? {
+        match self.propose(ctx, put(user, known.changed_at, Some(password))).await? {
             (Ok(_), index) => Ok(index),
             (Err(_), _) => {
                 Err(ApiError::new(ErrorCode::ServiceUnavailable, "The user has changed meanwhile. Try again."))

@@ -17,7 +17,7 @@ use crate::pipeline::authorize::Authorized;
 use crate::pipeline::budget::too_much;
 use crate::pipeline::macros::{no_resource, use_case};
 use crate::pipeline::validate::Constraints;
-use crate::pipeline::{Read, View};
+use crate::pipeline::{Read, RequestContext};
 use crate::rotation::rotate_secret::describe as describe_rotation;
 use crate::secrets::{key_of, name_bounds};
 
@@ -105,18 +105,17 @@ fn parse(input: SearchSecretsInput, _: &Namespace) -> Result<Search, ApiError> {
 }
 
 impl Read for SearchSecrets {
-    async fn act(search: Authorized<'_, Search>, view: &View<'_>) -> Result<Found, ApiError> {
-        let (search, state, home, now) =
-            (Search::clone(&search), view.state().clone(), view.namespace.clone(), view.now);
+    async fn act(search: Authorized<'_, Search>, ctx: &RequestContext<'_>) -> Result<Found, ApiError> {
+        let (search, state, home, now) = (Search::clone(&search), ctx.state().clone(), ctx.namespace.clone(), ctx.now);
         if search.is_plain() {
-            return search.find(&state, &home, now, &view.work.steps);
+            return search.find(&state, &home, now, &ctx.work.steps);
         }
         let slot =
-            tokio::time::timeout_at(view.deadline.into(), view.extension::<Searches>().0.acquire(home.account)).await;
+            tokio::time::timeout_at(ctx.deadline.into(), ctx.extension::<Searches>().0.acquire(home.account)).await;
         let Ok(Ok(slot)) = slot else {
             return Err(ApiError::new(ErrorCode::Throttling, "The node is busy with other searches."));
         };
-        let work = view.work.clone();
+        let work = ctx.work.clone();
         let found = tasks::blocking(move || (search.find(&state, &home, now, &work.steps), slot).0).await;
         found.map_err(|_| ErrorCode::InternalService)?
     }

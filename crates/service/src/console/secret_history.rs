@@ -12,7 +12,7 @@ use crate::pipeline::authorize::{Action, Authorized, also_allowed};
 use crate::pipeline::macros::use_case;
 use crate::pipeline::resource_id::{SecretTarget, secret_target};
 use crate::pipeline::validate::Constraints;
-use crate::pipeline::{Read, View};
+use crate::pipeline::{Read, RequestContext};
 use crate::rotation::messages::RotationProgress;
 use crate::rotation::progress::progress;
 use crate::secrets::targets::on_their_secret;
@@ -36,8 +36,8 @@ on_their_secret! {
 }
 
 impl Read for DescribeSecretHistory {
-    async fn act(request: Authorized<'_, OfSecret>, view: &View<'_>) -> Result<History, ApiError> {
-        let (state, secret) = (view.state(), view.secret(&request.secret)?);
+    async fn act(request: Authorized<'_, OfSecret>, ctx: &RequestContext<'_>) -> Result<History, ApiError> {
+        let (state, secret) = (ctx.state(), ctx.secret(&request.secret)?);
         let versions =
             secret.versions.iter().rev().filter(|entry| entry.version.value.is_some()).map(|entry| Numbered {
                 number: entry.version.part + 1,
@@ -48,7 +48,7 @@ impl Read for DescribeSecretHistory {
                 author: entry.version.author.clone(),
             });
         let jobs = state.past_rotations(secret.uid).iter().chain(state.rotation_job(secret.uid).map(Arc::as_ref));
-        let may_see = also_allowed(view, Action::DescribeSecret, &*request).is_ok();
+        let may_see = also_allowed(ctx, Action::DescribeSecret, &*request).is_ok();
         Ok(History { versions: versions.collect(), rotations: jobs.rev().filter(|_| may_see).map(progress).collect() })
     }
 }
@@ -64,10 +64,12 @@ fn schedule(input: PreviewScheduleInput, _: &Namespace) -> Result<ForEverybody<S
 }
 
 impl Read for PreviewSchedule {
-    async fn act(request: Authorized<'_, ForEverybody<Schedule>>, view: &View<'_>) -> Result<Windows, ApiError> {
+    async fn act(
+        request: Authorized<'_, ForEverybody<Schedule>>,
+        ctx: &RequestContext<'_>,
+    ) -> Result<Windows, ApiError> {
         let ForEverybody(schedule) = &*request;
-        let windows =
-            std::iter::successors(schedule.next_window(view.now), |window| schedule.next_window(window.start));
+        let windows = std::iter::successors(schedule.next_window(ctx.now), |window| schedule.next_window(window.start));
         Ok(Windows(windows.take(WINDOWS).map(Listed).collect()))
     }
 }

@@ -18,7 +18,7 @@ use crate::pipeline::authorize::{Action, Authorized, ConsoleAccess, authorize};
 use crate::pipeline::caller::{Caller, Credential, SignatureCheck};
 use crate::pipeline::macros::use_case;
 use crate::pipeline::replicated::Replicated;
-use crate::pipeline::{Door, Plan, View, Write, deadline};
+use crate::pipeline::{Pipeline, Plan, RequestContext, Write, deadline};
 use crate::service::Service;
 use crate::sts::mfa;
 use crate::sts::validate::MfaCode;
@@ -119,7 +119,7 @@ pub struct Visitor {
 impl Service {
     /// Has `conclave console` lead to this node's console.
     pub fn show_console(&self, place: ConsolePlace) {
-        self.door.extension::<OnceLock<ConsolePlace>>().get_or_init(|| place);
+        self.pipeline.extension::<OnceLock<ConsolePlace>>().get_or_init(|| place);
     }
 
     /// Begins a session, and returns its cookie. The credential of `caller` counts only for [`SignIn::Role`].
@@ -127,7 +127,7 @@ impl Service {
     /// # Errors
     /// UnrecognizedClient for a wrong proof; MissingParameter or PasswordPolicyViolation if the person has more to type.
     pub async fn sign_in(&self, caller: Caller, way: SignIn, times: SessionTimes) -> Result<Plaintext, ApiError> {
-        Box::pin(self.door.sign_in(caller, way, times)).await
+        Box::pin(self.pipeline.sign_in(caller, way, times)).await
     }
 
     /// Ends the session of a cookie on all nodes.
@@ -135,7 +135,7 @@ impl Service {
     /// # Errors
     /// The errors of authentication; ServiceUnavailable.
     pub async fn sign_out(&self, caller: &Caller) -> Result<(), ApiError> {
-        Box::pin(self.door.sign_out(caller)).await
+        Box::pin(self.pipeline.sign_out(caller)).await
     }
 
     /// The person behind a cookie. It needs no quorum and gives no permission: each operation proves the cookie again.
@@ -143,11 +143,11 @@ impl Service {
     /// # Errors
     /// The errors of authentication.
     pub async fn visitor(&self, caller: &Caller, times: SessionTimes) -> Result<Visitor, ApiError> {
-        let door = &self.door;
-        Box::pin(door.prove(None, caller)).await?;
-        let (published, now) = (door.replicated.local_state(), door.clock.now());
+        let pipeline = &self.pipeline;
+        Box::pin(pipeline.prove(None, caller)).await?;
+        let (published, now) = (pipeline.replicated.local_state(), pipeline.clock.now());
         let Proved { principal, session } =
-            door.authenticator.authenticate(&caller.credential, &published.state, now)?;
+            pipeline.authenticator.authenticate(&caller.credential, &published.state, now)?;
         let found = session.as_ref().and_then(|session| Some((session, session.console?)));
         let (session, terms) = found.ok_or(ErrorCode::UnrecognizedClient)?;
         let next = ConsoleTerms { idle_ends: now.plus(times.idle), ..terms };
@@ -159,13 +159,13 @@ impl Service {
             ends: session.ends,
             applied_index: published.applied_index,
             renewed: is_due
-                .then(|| session.ticket(door.barrier(), &published.state, Purpose::Cookie, next))
+                .then(|| session.ticket(pipeline.barrier(), &published.state, Purpose::Cookie, next))
                 .transpose()?,
         })
     }
 }
 
-impl<R: Replicated> Door<R> {
+impl<R: Replicated> Pipeline<R> {
     pub(crate) async fn sign_in(
         &self,
         mut caller: Caller,
@@ -249,21 +249,25 @@ impl<R: Replicated> Door<R> {
     }
 
     /// The cluster's own view in the first account.
-    fn own_view_at_home<'a>(&'a self, caller: &'a Caller, published: Arc<Published>) -> Result<View<'a>, ApiError> {
+    fn own_view_at_home<'a>(
+        &'a self,
+        caller: &'a Caller,
+        published: Arc<Published>,
+    ) -> Result<RequestContext<'a>, ApiError> {
         let account = published.state.cluster().ok_or(ErrorCode::ServiceUnavailable)?.account;
         Ok(self.own_view(caller, published, Namespace { account, region: caller.region.clone() }))
     }
 
     /// Authorizes the sign-in as a request of the new session, so that conditions see its MFA state, and records the
     /// session's ID.
-    fn admit(&self, own: &View<'_>, cookie: &Plaintext, record: &mut OpenRecord<'_>) -> Result<(), ApiError> {
+    fn admit(&self, own: &RequestContext<'_>, cookie: &Plaintext, record: &mut OpenRecord<'_>) -> Result<(), ApiError> {
         let session = Session::of_ticket(self.barrier(), own.state(), Purpose::Cookie, cookie);
         let session = Arc::new(session.ok_or(ErrorCode::InternalService)?);
         let Proved { principal, .. } = Proved::in_session(session.clone(), own.state(), own.now)?;
         let namespace = Namespace { account: session.account, region: own.namespace.region.clone() };
-        let mut view = own.as_if_by(principal, &namespace);
-        view.session = Some(session.clone());
-        authorize(&view, Action::ConsoleLogin, &ConsoleAccess, &mut record.decision)?;
+        let mut ctx = own.as_if_by(principal, &namespace);
+        ctx.session = Some(session.clone());
+        authorize(&ctx, Action::ConsoleLogin, &ConsoleAccess, &mut record.decision)?;
         record.answered(&SignedIn(SessionId(session.access_key.clone())), own.index());
         record.session = Some(session);
         Ok(())
@@ -272,29 +276,29 @@ impl<R: Replicated> Door<R> {
     /// Proves the access key of the caller, and the code of an MFA device if one was typed.
     async fn by_key(
         &self,
-        own: &View<'_>,
+        own: &RequestContext<'_>,
         published: Arc<Published>,
         code: &Plaintext,
         record: &mut OpenRecord<'_>,
     ) -> Result<(Claims, Origin), ApiError> {
         let wrong =
             |error: ApiError| if error.code == ErrorCode::ServiceUnavailable { error } else { unproved(WRONG_KEY) };
-        let view = self.current_view(own.caller, published, record).map_err(wrong)?;
-        self.throttle.charge(&view.principal, own.caller.arrived)?;
+        let ctx = self.current_view(own.caller, published, record).map_err(wrong)?;
+        self.throttle.charge(&ctx.principal, own.caller.arrived)?;
         // This refuses sessions that may never sign in. `admit` evaluates the policies.
-        authorize(&view, Action::ConsoleLogin, &ForEverybody(()), &mut record.decision)?;
-        let mut claims = Claims::continuing(&view.principal, view.session.as_deref(), view.now)?;
-        let mut origin = Origin::of_caller(&view);
+        authorize(&ctx, Action::ConsoleLogin, &ForEverybody(()), &mut record.decision)?;
+        let mut claims = Claims::continuing(&ctx.principal, ctx.session.as_deref(), ctx.now)?;
+        let mut origin = Origin::of_caller(&ctx);
         if !code.is_empty() {
-            origin.parents.push(self.use_code(&view, code).await?);
-            claims.mfa = Some(view.now);
+            origin.parents.push(self.use_code(&ctx, code).await?);
+            claims.mfa = Some(ctx.now);
         }
-        Ok((Claims { begun_on: view.index(), ..claims }, origin))
+        Ok((Claims { begun_on: ctx.index(), ..claims }, origin))
     }
 
     async fn by_link(
         &self,
-        own: &View<'_>,
+        own: &RequestContext<'_>,
         token: &Plaintext,
         record: &mut OpenRecord<'_>,
     ) -> Result<(Claims, Origin), ApiError> {
@@ -313,7 +317,7 @@ impl<R: Replicated> Door<R> {
 
     async fn by_password(
         &self,
-        own: &View<'_>,
+        own: &RequestContext<'_>,
         (account, name): (&str, &str),
         [password, code, new_password]: [Plaintext; 3],
         record: &mut OpenRecord<'_>,
@@ -328,7 +332,7 @@ impl<R: Replicated> Door<R> {
         let (true, Some(user), Some(known)) = (self.is_password(own, known, password).await?, user, known) else {
             return Err(unproved(WRONG));
         };
-        let view =
+        let ctx =
             own.as_if_by(user.principal(), &Namespace { account: user.account, region: own.namespace.region.clone() });
         if known.password.must_change && new_password.is_empty() {
             return Err(ApiError::new(ErrorCode::PasswordPolicyViolation, NEEDS_NEW));
@@ -337,11 +341,11 @@ impl<R: Replicated> Door<R> {
         if known.password.must_change {
             super::passwords::must_fit(&new_password)?;
         }
-        let mut claims = Claims { begun_on: own.index(), ..Claims::continuing(&view.principal, None, own.now)? };
+        let mut claims = Claims { begun_on: own.index(), ..Claims::continuing(&ctx.principal, None, own.now)? };
         let mut parents = vec![Parent::User(user.id), Parent::Password(user.id)];
         if state.mfa_devices_of(user.id).next().is_some() {
-            parents.push(self.use_code(&view, &code).await?);
-            claims.mfa = Some(view.now);
+            parents.push(self.use_code(&ctx, &code).await?);
+            claims.mfa = Some(ctx.now);
         }
         if known.password.must_change {
             // The command holds only if the user has not changed, so no revocation lies between the two indexes.
@@ -352,15 +356,15 @@ impl<R: Replicated> Door<R> {
     }
 
     /// Uses up a code of one of the user's devices, and returns that device.
-    async fn use_code(&self, view: &View<'_>, typed: &Plaintext) -> Result<Parent, ApiError> {
+    async fn use_code(&self, ctx: &RequestContext<'_>, typed: &Plaintext) -> Result<Parent, ApiError> {
         let digits = str::from_utf8(typed.expose_secret()).ok().filter(|digits| digits.len() == 6);
         let code = digits
             .and_then(|digits| digits.parse().ok())
             .ok_or_else(|| ApiError::new(ErrorCode::MissingParameter, NEEDS_CODE))?;
-        let Principal::User(user) = &view.principal else { return Err(unproved("Only users have MFA devices.")) };
+        let Principal::User(user) = &ctx.principal else { return Err(unproved("Only users have MFA devices.")) };
         let mut plans = Vec::new();
-        for device in view.state().mfa_devices_of(user.id) {
-            let plan = mfa::use_up::<()>(view, &MfaCode { serial: device.serial.clone(), code }, None)?;
+        for device in ctx.state().mfa_devices_of(user.id) {
+            let plan = mfa::use_up::<()>(ctx, &MfaCode { serial: device.serial.clone(), code }, None)?;
             let enabled_at = device.enabled.ok_or(ErrorCode::InternalService)?.at;
             plans.push((plan, Parent::MfaDevice { serial: device.serial.clone(), enabled_at }));
         }
@@ -370,11 +374,11 @@ impl<R: Replicated> Door<R> {
         }
         for (plan, device) in plans {
             match plan {
-                Plan::Propose(command) => match self.propose(view, command).await?.0 {
+                Plan::Propose(command) => match self.propose(ctx, command).await?.0 {
                     Ok(_) => return Ok(device),
                     Err(_) => break,
                 },
-                Plan::Refuse(command, _) => drop(self.propose(view, command).await?),
+                Plan::Refuse(command, _) => drop(self.propose(ctx, command).await?),
                 Plan::Answer(()) | Plan::Prepare(_) => {}
             }
         }
@@ -388,16 +392,16 @@ impl<R: Replicated> Door<R> {
         let mut record = self.open_record(Action::ConsoleLogout, caller);
         let result = async {
             let _turn = self.enter(caller)?;
-            let view = self.view_past_barrier(caller, &mut record).await?;
-            let session = view.session.as_ref().ok_or(ErrorCode::UnrecognizedClient)?;
-            self.end(&view.as_if_by(Principal::System, &view.namespace), session, session.ends).await.map(drop)
+            let ctx = self.view_past_barrier(caller, &mut record).await?;
+            let session = ctx.session.as_ref().ok_or(ErrorCode::UnrecognizedClient)?;
+            self.end(&ctx.as_if_by(Principal::System, &ctx.namespace), session, session.ends).await.map(drop)
         }
         .await;
         record.end(result).await
     }
 
     /// Ends a session or a link; false if it had ended before.
-    async fn end(&self, own: &View<'_>, session: &Session, until: Timestamp) -> Result<bool, ApiError> {
+    async fn end(&self, own: &RequestContext<'_>, session: &Session, until: Timestamp) -> Result<bool, ApiError> {
         let holder = match (session.console.and_then(|terms| terms.person), &session.holder) {
             (Some(person), _) => Some(person.user),
             (None, Holder::User(id) | Holder::Role { role: id, .. }) => Some(*id),
@@ -421,7 +425,7 @@ fn must_be_final(state: &State) -> Result<(), ApiError> {
 }
 
 /// The open account of an id, or the only one of a name.
-fn account_of(given: &str, own: &View<'_>) -> Option<AccountId> {
+fn account_of(given: &str, own: &RequestContext<'_>) -> Option<AccountId> {
     let state = own.state();
     let mut named = state.accounts_after(None).filter(|account| *account.name == *given && state.is_open(account.id));
     match (given.parse(), named.next(), named.next()) {
@@ -473,34 +477,34 @@ use_case! {
 }
 
 impl Write for CreateConsoleLink {
-    fn plan(_: &Authorized<'_, ConsoleAccess>, view: &View<'_>) -> Result<Plan<Link>, ApiError> {
-        must_be_final(view.state())?;
-        let console = view
+    fn plan(_: &Authorized<'_, ConsoleAccess>, ctx: &RequestContext<'_>) -> Result<Plan<Link>, ApiError> {
+        must_be_final(ctx.state())?;
+        let console = ctx
             .extension::<OnceLock<ConsolePlace>>()
             .get()
             .ok_or_else(|| ApiError::new(ErrorCode::InvalidRequest, NO_CONSOLE))?;
-        if view.state().sign_out_list().is_none() {
+        if ctx.state().sign_out_list().is_none() {
             return Ok(Plan::Prepare(Command::EndSession(EndSession::create_list())));
         }
         let mut claims = Claims {
-            begun_on: view.index(),
-            secret: Origin::of_caller(view).encode(view.state())?,
-            ..Claims::continuing(&view.principal, view.session.as_deref(), view.now)?
+            begun_on: ctx.index(),
+            secret: Origin::of_caller(ctx).encode(ctx.state())?,
+            ..Claims::continuing(&ctx.principal, ctx.session.as_deref(), ctx.now)?
         };
-        claims.certificate = view.caller.credential.certificate().map(Arc::from).or(claims.certificate);
-        let terms = ConsoleTerms { idle_ends: view.now.plus(LINK_TIME), person: None };
+        claims.certificate = ctx.caller.credential.certificate().map(Arc::from).or(claims.certificate);
+        let terms = ConsoleTerms { idle_ends: ctx.now.plus(LINK_TIME), person: None };
         let fingerprint = (console.certificate)().map(|der| {
             let digest = aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, &der);
             digest.as_ref().iter().map(|byte| format!("{byte:02X}")).collect::<Vec<_>>().join(":")
         });
         Ok(Plan::Answer(Link {
             url: console.url.clone(),
-            token: claims.ticket(view.barrier, view.state(), Purpose::Link, terms)?,
+            token: claims.ticket(ctx.barrier, ctx.state(), Purpose::Link, terms)?,
             fingerprint,
         }))
     }
 
-    fn output(_: Applied, _: &ConsoleAccess, _: &View<'_>) -> Option<Link> {
+    fn output(_: Applied, _: &ConsoleAccess, _: &RequestContext<'_>) -> Option<Link> {
         None
     }
 }

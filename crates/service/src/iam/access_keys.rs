@@ -17,7 +17,7 @@ use super::validate::{
 use super::{applied, change, describe, note, owner};
 use crate::pipeline::authorize::{Action, Authorized};
 use crate::pipeline::macros::{changes, use_case};
-use crate::pipeline::{Plan, Read, UseCase, View, Write};
+use crate::pipeline::{Plan, Read, RequestContext, UseCase, Write};
 
 use_case! {
     /// Makes an access key: of the caller, if the request names no user.
@@ -34,32 +34,32 @@ changes! {
 
     /// Switches an access key on or off.
     UpdateAccessKey(UpdateAccessKeyInput => IdentityRequest<AccessKeyAsked>) -> () = update_access_key,
-        change = |request, view| {
-            let id = key_of(&request.entity, &request.id, view)?.id.clone();
+        change = |request, ctx| {
+            let id = key_of(&request.entity, &request.id, ctx)?.id.clone();
             Ok(IdentityChange::UpdateAccessKey { id, active: request.active })
         };
     /// Deletes an access key.
     DeleteAccessKey(DeleteAccessKeyInput => IdentityRequest<AccessKeyAsked>) -> () = delete_access_key,
-        change = |request, view| {
-            let id = key_of(&request.entity, &request.id, view)?.id.clone();
+        change = |request, ctx| {
+            let id = key_of(&request.entity, &request.id, ctx)?.id.clone();
             Ok(IdentityChange::DeleteAccessKey(id))
         };
 }
 
 impl Write for CreateAccessKey {
-    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
-        let owner = owner(&request.entity, view)?;
-        let secret = request.seal(view.barrier);
-        Ok(change(view, IdentityChange::CreateAccessKey { owner, id: request.id.clone(), secret }))
+    fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        let owner = owner(&request.entity, ctx)?;
+        let secret = request.seal(ctx.barrier);
+        Ok(change(ctx, IdentityChange::CreateAccessKey { owner, id: request.id.clone(), secret }))
     }
 
-    fn output(done: Applied, request: &Self::Request, view: &View<'_>) -> Option<Self::Output> {
-        if let Ok(owner) = owner(&request.entity, view) {
+    fn output(done: Applied, request: &Self::Request, ctx: &RequestContext<'_>) -> Option<Self::Output> {
+        if let Ok(owner) = owner(&request.entity, ctx) {
             let (id, secret) = (request.id.clone(), [].into());
-            note(Self::ACTION, &IdentityChange::CreateAccessKey { owner, id, secret }, view);
+            note(Self::ACTION, &IdentityChange::CreateAccessKey { owner, id, secret }, ctx);
         }
         let access_key = AccessKeyMetadata {
-            user_name: owner(&request.entity, view).ok().and_then(|owner| name_of(owner, view)),
+            user_name: owner(&request.entity, ctx).ok().and_then(|owner| name_of(owner, ctx)),
             access_key_id: request.id.clone(),
             status: "Active",
             create_date: applied(&done)?.at,
@@ -70,58 +70,58 @@ impl Write for CreateAccessKey {
         })
     }
 
-    fn refused_by_identity(why: IdentityRefusal, request: &Self::Request, _: &View<'_>) -> ApiError {
+    fn refused_by_identity(why: IdentityRefusal, request: &Self::Request, _: &RequestContext<'_>) -> ApiError {
         refusal(why, &request.entity)
     }
 }
 
 impl Read for ListAccessKeys {
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
-        let owner = owner(&request.entity, view)?;
-        let name = name_of(owner, view);
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
+        let owner = owner(&request.entity, ctx)?;
+        let name = name_of(owner, ctx);
         let of = match owner {
             Owner::Root(_) => "root",
             Owner::User(ref id) => id.as_str(),
         };
         let listing = Listing { action: Action::ListAccessKeys, of: &[of] };
-        let keys = view.state().access_keys_of(&owner).map(|key| (key.id.as_str().to_owned(), key));
-        let (keys, marker) = page(view, &listing, &request, keys)?;
+        let keys = ctx.state().access_keys_of(&owner).map(|key| (key.id.as_str().to_owned(), key));
+        let (keys, marker) = page(ctx, &listing, &request, keys)?;
         let access_key_metadata = keys.into_iter().map(|key| describe::access_key(key, name.as_ref())).collect();
         Ok(ListAccessKeysOutput { access_key_metadata, marker })
     }
 }
 
 impl Read for GetAccessKeyLastUsed {
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
         let id: &AccessKeyId = &request;
-        let key = view.state().access_key(id).filter(|key| is_of_account(key, view));
+        let key = ctx.state().access_key(id).filter(|key| is_of_account(key, ctx));
         let key = key.ok_or_else(|| no_such_key(id.as_str()))?;
-        let last_used = view.state().last_use(id).map(|used| LastUsed {
+        let last_used = ctx.state().last_use(id).map(|used| LastUsed {
             date: used.at,
             service_name: used.service.as_ref().to_owned(),
             region: used.region.as_str().to_owned(),
         });
-        Ok(GetAccessKeyLastUsedOutput { user_name: name_of(key.owner, view), last_used })
+        Ok(GetAccessKeyLastUsedOutput { user_name: name_of(key.owner, ctx), last_used })
     }
 }
 
 /// The key of that id, if it is of the one that the request names.
-fn key_of<'v>(entity: &Entity, id: &str, view: &'v View<'_>) -> Result<&'v Arc<AccessKey>, ApiError> {
-    let owner = owner(entity, view)?;
-    let key = AccessKeyId::parse(id).and_then(|id| view.state().access_key(&id)).filter(|key| key.owner == owner);
+fn key_of<'v>(entity: &Entity, id: &str, ctx: &'v RequestContext<'_>) -> Result<&'v Arc<AccessKey>, ApiError> {
+    let owner = owner(entity, ctx)?;
+    let key = AccessKeyId::parse(id).and_then(|id| ctx.state().access_key(&id)).filter(|key| key.owner == owner);
     key.ok_or_else(|| no_such_key(id))
 }
 
-fn is_of_account(key: &AccessKey, view: &View<'_>) -> bool {
+fn is_of_account(key: &AccessKey, ctx: &RequestContext<'_>) -> bool {
     match key.owner {
-        Owner::Root(account) => account == view.namespace.account,
-        Owner::User(id) => view.state().user(&id).is_some_and(|user| user.account == view.namespace.account),
+        Owner::Root(account) => account == ctx.namespace.account,
+        Owner::User(id) => ctx.state().user(&id).is_some_and(|user| user.account == ctx.namespace.account),
     }
 }
 
-fn name_of(owner: Owner, view: &View<'_>) -> Option<UserName> {
+fn name_of(owner: Owner, ctx: &RequestContext<'_>) -> Option<UserName> {
     match owner {
         Owner::Root(_) => None,
-        Owner::User(id) => view.state().user(&id).map(|user| user.name.clone()),
+        Owner::User(id) => ctx.state().user(&id).map(|user| user.name.clone()),
     }
 }

@@ -9,7 +9,7 @@ use super::messages::{GetAccountSummaryInput, GetAccountSummaryOutput};
 use super::validate::{IdentityRequest, get_account_summary};
 use crate::pipeline::authorize::Authorized;
 use crate::pipeline::macros::use_case;
-use crate::pipeline::{Read, View};
+use crate::pipeline::{Read, RequestContext};
 
 use_case! {
     /// Counts what the account has, beside its quotas.
@@ -17,8 +17,8 @@ use_case! {
 }
 
 impl Read for GetAccountSummary {
-    async fn act(_: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
-        let (account, state) = (view.namespace.account, view.state());
+    async fn act(_: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
+        let (account, state) = (ctx.namespace.account, ctx.state());
         let count = |kind| state.identity_count(account, kind);
         let root_has_keys = state.access_keys_of(&Owner::Root(account)).next().is_some();
         let counts = [

@@ -23,7 +23,7 @@ use super::validate::{
 use super::{describe, id_of, policy_ref};
 use crate::pipeline::authorize::{Action, Authorized};
 use crate::pipeline::macros::{changes, use_case};
-use crate::pipeline::{Read, View};
+use crate::pipeline::{Read, RequestContext};
 
 use_case! {
     /// Lists the managed policies of a user.
@@ -70,68 +70,68 @@ changes! {
     /// Ends the boundary of a user.
     DeleteUserPermissionsBoundary(DeleteUserPermissionsBoundaryInput => IdentityRequest<()>) -> ()
         = delete_user_permissions_boundary,
-        change = |request, view| id_of(&request.entity, view).map(IdentityChange::DeleteBoundary);
+        change = |request, ctx| id_of(&request.entity, ctx).map(IdentityChange::DeleteBoundary);
     /// Ends the boundary of a role.
     DeleteRolePermissionsBoundary(DeleteRolePermissionsBoundaryInput => IdentityRequest<()>) -> ()
         = delete_role_permissions_boundary,
-        change = |request, view| id_of(&request.entity, view).map(IdentityChange::DeleteBoundary);
+        change = |request, ctx| id_of(&request.entity, ctx).map(IdentityChange::DeleteBoundary);
 }
 
-fn attach(request: &IdentityRequest<AttachedAsked>, view: &View<'_>) -> Result<IdentityChange, ApiError> {
-    let to = id_of(&request.entity, view)?;
-    Ok(IdentityChange::AttachPolicy { to, policy: policy_ref(view, &request.policy_arn)? })
+fn attach(request: &IdentityRequest<AttachedAsked>, ctx: &RequestContext<'_>) -> Result<IdentityChange, ApiError> {
+    let to = id_of(&request.entity, ctx)?;
+    Ok(IdentityChange::AttachPolicy { to, policy: policy_ref(ctx, &request.policy_arn)? })
 }
 
-fn detach(request: &IdentityRequest<AttachedAsked>, view: &View<'_>) -> Result<IdentityChange, ApiError> {
-    let from = id_of(&request.entity, view)?;
+fn detach(request: &IdentityRequest<AttachedAsked>, ctx: &RequestContext<'_>) -> Result<IdentityChange, ApiError> {
+    let from = id_of(&request.entity, ctx)?;
     let not_attached = || {
         let text = format!("Policy {} was not found.", request.policy_arn);
         ApiError::new(ErrorCode::NoSuchEntity, text)
     };
-    let policy = policy_ref(view, &request.policy_arn).map_err(|_| not_attached())?;
-    let is_attached = view.state().permissions(&from).is_some_and(|permissions| permissions.attached.contains(&policy));
+    let policy = policy_ref(ctx, &request.policy_arn).map_err(|_| not_attached())?;
+    let is_attached = ctx.state().permissions(&from).is_some_and(|permissions| permissions.attached.contains(&policy));
     if is_attached { Ok(IdentityChange::DetachPolicy { from, policy }) } else { Err(not_attached()) }
 }
 
-fn bound(request: &IdentityRequest<AttachedAsked>, view: &View<'_>) -> Result<IdentityChange, ApiError> {
-    let of = id_of(&request.entity, view)?;
-    Ok(IdentityChange::SetBoundary { of, policy: policy_ref(view, &request.policy_arn)? })
+fn bound(request: &IdentityRequest<AttachedAsked>, ctx: &RequestContext<'_>) -> Result<IdentityChange, ApiError> {
+    let of = id_of(&request.entity, ctx)?;
+    Ok(IdentityChange::SetBoundary { of, policy: policy_ref(ctx, &request.policy_arn)? })
 }
 
 fn list(
     action: Action,
     request: &IdentityRequest<ListedAttachments>,
-    view: &View<'_>,
+    ctx: &RequestContext<'_>,
 ) -> Result<ListAttachedPoliciesOutput, ApiError> {
-    let id = id_of(&request.entity, view)?;
+    let id = id_of(&request.entity, ctx)?;
     let listing = Listing { action, of: &[id.as_str(), &request.path_prefix] };
-    let attached = view.state().permissions(&id).map(|permissions| &permissions.attached);
+    let attached = ctx.state().permissions(&id).map(|permissions| &permissions.attached);
     let mut policies: Vec<_> = attached
         .into_iter()
         .flatten()
-        .filter(|policy| path_of(**policy, view).starts_with(&request.path_prefix))
-        .filter_map(|policy| describe::name_and_arn(*policy, view))
+        .filter(|policy| path_of(**policy, ctx).starts_with(&request.path_prefix))
+        .filter_map(|policy| describe::name_and_arn(*policy, ctx))
         .map(|(name, arn)| {
             (arn.as_ref().to_owned(), AttachedPolicy { policy_name: name, policy_arn: arn.as_ref().to_owned() })
         })
         .collect();
     policies.sort_unstable_by(|one, other| one.0.cmp(&other.0));
-    let (attached_policies, marker) = page(view, &listing, &request.page, policies.into_iter())?;
+    let (attached_policies, marker) = page(ctx, &listing, &request.page, policies.into_iter())?;
     Ok(ListAttachedPoliciesOutput { attached_policies, marker })
 }
 
-fn path_of<'v>(policy: PolicyRef, view: &'v View<'_>) -> &'v str {
+fn path_of<'v>(policy: PolicyRef, ctx: &'v RequestContext<'_>) -> &'v str {
     match policy {
         PolicyRef::BuiltIn(_) => "/",
-        PolicyRef::Customer(id) => view.state().managed_policy(&id).map_or("/", |policy| policy.path.as_str()),
+        PolicyRef::Customer(id) => ctx.state().managed_policy(&id).map_or("/", |policy| policy.path.as_str()),
     }
 }
 
 macro_rules! list_attached {
     ($($list:ident),+) => {
         $(impl Read for $list {
-            async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
-                list(Action::$list, &request, view)
+            async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
+                list(Action::$list, &request, ctx)
             }
         })+
     };
@@ -140,21 +140,21 @@ macro_rules! list_attached {
 list_attached!(ListAttachedUserPolicies, ListAttachedGroupPolicies, ListAttachedRolePolicies);
 
 impl Read for ListEntitiesForPolicy {
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
         let asked: &ListedHolders = &request;
-        let policy = policy_ref(view, arn(&request.entity))?;
+        let policy = policy_ref(ctx, arn(&request.entity))?;
         let filter = format!("{:?}{:?}", asked.kind, asked.usage);
         let listing =
             Listing { action: Action::ListEntitiesForPolicy, of: &[arn(&request.entity), &filter, &asked.path_prefix] };
         let listed = |id: UniqueId| {
-            let (path, name) = path_and_name(id, view)?;
+            let (path, name) = path_and_name(id, ctx)?;
             let is_listed = asked.kind.is_none_or(|kind| id.kind() == kind) && path.starts_with(&asked.path_prefix);
             is_listed.then(|| (format!("{}{id}", order(id)), PolicyHolder { name, id }))
         };
-        let (holders, marker) = page_from(view, &listing, &asked.page, |after| {
+        let (holders, marker) = page_from(ctx, &listing, &asked.page, |after| {
             // Ids of groups come before those of users, and these before those of roles.
             let after = after.and_then(|key| UniqueId::parse(key.get(1..)?));
-            let (state, account) = (view.state(), view.namespace.account);
+            let (state, account) = (ctx.state(), ctx.namespace.account);
             let ids: Box<dyn Iterator<Item = UniqueId>> = match asked.usage {
                 None => Box::new(state.concerned_by(policy, account, after)),
                 Some(Usage::Permissions) => Box::new(state.attached_to(policy, account, after)),
@@ -175,8 +175,8 @@ fn order(id: UniqueId) -> u8 {
     }
 }
 
-fn path_and_name<'v>(id: UniqueId, view: &'v View<'_>) -> Option<(&'v str, IdentityName)> {
-    let state = view.state();
+fn path_and_name<'v>(id: UniqueId, ctx: &'v RequestContext<'_>) -> Option<(&'v str, IdentityName)> {
+    let state = ctx.state();
     match id.kind() {
         IdentityKind::User => state.user(&id).map(|user| (user.path.as_str(), IdentityName::User(user.name.clone()))),
         IdentityKind::Group => {

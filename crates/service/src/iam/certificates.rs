@@ -22,7 +22,7 @@ use super::validate::{
 use super::{applied, change, note, owner, role};
 use crate::pipeline::authorize::{Action, Authorized};
 use crate::pipeline::macros::{changes, use_case};
-use crate::pipeline::{Plan, Read, UseCase, View, Write};
+use crate::pipeline::{Plan, Read, RequestContext, UseCase, Write};
 
 const OF_ROOT: &str = "Only the root of the account changes what authenticates it.";
 const LAST_OF_ROOT: &str = "The certificate is the last one of the account's root, without which nobody administers the cluster: bind another \
@@ -44,15 +44,15 @@ changes! {
 
     /// Takes the binding of a client certificate away.
     UnbindCertificate(UnbindCertificateInput => IdentityRequest<()>) -> () = unbind_certificate,
-        change = |request, view| {
+        change = |request, ctx| {
             let Entity::BoundTo(uri) = &request.entity else { return Err(ErrorCode::InternalService.into()) };
             let name = CertificateName::Uri(uri.clone());
-            let binding = view.state().binding(&name).filter(|binding| account(binding, view).is_some());
+            let binding = ctx.state().binding(&name).filter(|binding| account(binding, ctx).is_some());
             if let Holder::Root(of) = binding.ok_or_else(|| no_such_certificate(uri))?.holder {
-                if view.principal != Principal::Root(of) {
+                if ctx.principal != Principal::Root(of) {
                     return Err(ApiError::new(ErrorCode::AccessDenied, OF_ROOT));
                 }
-                if view.state().root_bindings(of).nth(1).is_none() {
+                if ctx.state().root_bindings(of).nth(1).is_none() {
                     return Err(ApiError::new(ErrorCode::DeleteConflict, LAST_OF_ROOT));
                 }
             }
@@ -61,23 +61,23 @@ changes! {
 }
 
 impl Write for BindCertificate {
-    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
-        if !may_name(&request.uri, view) {
-            let account = view.namespace.account;
+    fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        if !may_name(&request.uri, ctx) {
+            let account = ctx.namespace.account;
             return Err(ApiError::new(ErrorCode::InvalidInput, format!("{OF_THE_ACCOUNT} {account}.")));
         }
-        Ok(change(view, binding(request, holder(&request.entity, request, view)?)))
+        Ok(change(ctx, binding(request, holder(&request.entity, request, ctx)?)))
     }
 
-    fn output(done: Applied, request: &Self::Request, view: &View<'_>) -> Option<Self::Output> {
-        let holder = holder(&request.entity, request, view).ok()?;
-        note(Self::ACTION, &binding(request, holder.clone()), view);
+    fn output(done: Applied, request: &Self::Request, ctx: &RequestContext<'_>) -> Option<Self::Output> {
+        let holder = holder(&request.entity, request, ctx).ok()?;
+        note(Self::ACTION, &binding(request, holder.clone()), ctx);
         let (certificate_uri, create_date) = (request.uri.clone(), applied(&done)?.at);
-        let binding = CertificateBinding { certificate_uri, principal_arn: arn(&holder, view)?, create_date };
+        let binding = CertificateBinding { certificate_uri, principal_arn: arn(&holder, ctx)?, create_date };
         Some(BindCertificateOutput { binding })
     }
 
-    fn refused_by_identity(why: IdentityRefusal, request: &Self::Request, _: &View<'_>) -> ApiError {
+    fn refused_by_identity(why: IdentityRefusal, request: &Self::Request, _: &RequestContext<'_>) -> ApiError {
         match why {
             IdentityRefusal::EntityAlreadyExists => {
                 let text = format!("The client certificate {} is bound already.", request.uri);
@@ -89,12 +89,12 @@ impl Write for BindCertificate {
 }
 
 impl Read for ListCertificateBindings {
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
         let listing = Listing { action: Action::ListCertificateBindings, of: &[] };
-        let (bindings, marker) = page_from(view, &listing, &request, |after| {
+        let (bindings, marker) = page_from(ctx, &listing, &request, |after| {
             let after = after.map(|uri| CertificateName::Uri(uri.into()));
-            let bindings = view.state().bindings_in(view.namespace.account, after);
-            let described = bindings.filter_map(|binding| described(binding, view));
+            let bindings = ctx.state().bindings_in(ctx.namespace.account, after);
+            let described = bindings.filter_map(|binding| described(binding, ctx));
             described.map(|binding| (binding.certificate_uri.as_ref().to_owned(), binding))
         })?;
         Ok(ListCertificateBindingsOutput { bindings, marker })
@@ -106,12 +106,12 @@ fn binding(request: &BoundCertificate, holder: Holder) -> IdentityChange {
     IdentityChange::BindCertificate(NewBinding { name, holder, pinned_ca: None, spares_roots: true })
 }
 
-fn holder(entity: &Entity, asked: &BoundCertificate, view: &View<'_>) -> Result<Holder, ApiError> {
+fn holder(entity: &Entity, asked: &BoundCertificate, ctx: &RequestContext<'_>) -> Result<Holder, ApiError> {
     if let Entity::Role(name) = entity {
         let session = asked.session.clone().ok_or(ErrorCode::InternalService)?;
-        return Ok(Holder::Role { role: role(view, name)?.id, session });
+        return Ok(Holder::Role { role: role(ctx, name)?.id, session });
     }
-    Ok(match owner(entity, view)? {
+    Ok(match owner(entity, ctx)? {
         Owner::Root(account) => Holder::Root(account),
         Owner::User(id) => Holder::User(id),
     })
@@ -119,30 +119,30 @@ fn holder(entity: &Entity, asked: &BoundCertificate, view: &View<'_>) -> Result<
 
 /// Returns whether the account may bind certificates with that URI. All accounts trust the same authorities, so the
 /// first one to ask could otherwise take the name of another account's workload.
-fn may_name(uri: &str, view: &View<'_>) -> bool {
-    let account = view.namespace.account;
-    view.state().is_first_account(account) || uri.split('/').any(|part| part == account.to_string())
+fn may_name(uri: &str, ctx: &RequestContext<'_>) -> bool {
+    let account = ctx.namespace.account;
+    ctx.state().is_first_account(account) || uri.split('/').any(|part| part == account.to_string())
 }
 
 /// A binding of the caller's account; those of others are not shown.
-fn described(binding: &Arc<Binding>, view: &View<'_>) -> Option<CertificateBinding> {
+fn described(binding: &Arc<Binding>, ctx: &RequestContext<'_>) -> Option<CertificateBinding> {
     let CertificateName::Uri(uri) = &binding.name else { return None };
-    account(binding, view)?;
+    account(binding, ctx)?;
     Some(CertificateBinding {
         certificate_uri: uri.clone(),
-        principal_arn: arn(&binding.holder, view)?,
+        principal_arn: arn(&binding.holder, ctx)?,
         create_date: binding.created,
     })
 }
 
 /// The caller's account, if the bound principal belongs to it.
-fn account(binding: &Binding, view: &View<'_>) -> Option<AccountId> {
-    let of = view.state().principal_of_binding(binding)?.account();
-    of.filter(|account| *account == view.namespace.account)
+fn account(binding: &Binding, ctx: &RequestContext<'_>) -> Option<AccountId> {
+    let of = ctx.state().principal_of_binding(binding)?.account();
+    of.filter(|account| *account == ctx.namespace.account)
 }
 
-fn arn(holder: &Holder, view: &View<'_>) -> Option<String> {
-    let state = view.state();
+fn arn(holder: &Holder, ctx: &RequestContext<'_>) -> Option<String> {
+    let state = ctx.state();
     Some(match holder {
         Holder::Root(account) => Principal::Root(*account).arn(),
         Holder::User(id) => state.user(id)?.arn(),

@@ -8,7 +8,7 @@ use types::{Timestamp, UserName};
 use super::messages::{
     AccessKeyMetadata, GroupDescription, PolicyDescription, PolicyVersionDescription, RoleDescription, UserDescription,
 };
-use crate::pipeline::View;
+use crate::pipeline::RequestContext;
 
 /// The number of the only version of a policy that is built in.
 const BUILT_IN_VERSION: u32 = 1;
@@ -27,12 +27,8 @@ pub(super) fn listed_user(user: &User) -> UserDescription {
 }
 
 /// A user, with all that is known.
-pub(super) fn user(user: &User, view: &View<'_>) -> UserDescription {
-    UserDescription {
-        permissions_boundary: boundary(user.boundary, view),
-        tags: user.tags.clone(),
-        ..listed_user(user)
-    }
+pub(super) fn user(user: &User, ctx: &RequestContext<'_>) -> UserDescription {
+    UserDescription { permissions_boundary: boundary(user.boundary, ctx), tags: user.tags.clone(), ..listed_user(user) }
 }
 
 /// A group.
@@ -47,14 +43,14 @@ pub(super) fn group(group: &Group) -> GroupDescription {
 }
 
 /// A role, as listings show it.
-pub(super) fn listed_role(role: &Role, view: &View<'_>) -> RoleDescription {
+pub(super) fn listed_role(role: &Role, ctx: &RequestContext<'_>) -> RoleDescription {
     RoleDescription {
         path: role.path.as_str().to_owned(),
         role_name: role.name.clone(),
         role_id: role.id,
         arn: role.arn(),
         create_date: role.created,
-        assume_role_policy_document: view.state().shown(role.account, &role.trust),
+        assume_role_policy_document: ctx.state().shown(role.account, &role.trust),
         description: role.description.clone(),
         max_session_duration: role.max_session_secs,
         permissions_boundary: None,
@@ -63,20 +59,20 @@ pub(super) fn listed_role(role: &Role, view: &View<'_>) -> RoleDescription {
 }
 
 /// A role, with all that is known.
-pub(super) fn role(role: &Role, view: &View<'_>) -> RoleDescription {
+pub(super) fn role(role: &Role, ctx: &RequestContext<'_>) -> RoleDescription {
     RoleDescription {
-        permissions_boundary: boundary(role.boundary, view),
+        permissions_boundary: boundary(role.boundary, ctx),
         tags: role.tags.clone(),
-        ..listed_role(role, view)
+        ..listed_role(role, ctx)
     }
 }
 
-fn boundary(policy: Option<PolicyRef>, view: &View<'_>) -> Option<String> {
-    Some(view.state().policy_arn(policy?)?.as_ref().to_owned())
+fn boundary(policy: Option<PolicyRef>, ctx: &RequestContext<'_>) -> Option<String> {
+    Some(ctx.state().policy_arn(policy?)?.as_ref().to_owned())
 }
 
 /// A managed policy, as listings show it.
-pub(super) fn listed_policy(policy: &ManagedPolicy, view: &View<'_>) -> PolicyDescription {
+pub(super) fn listed_policy(policy: &ManagedPolicy, ctx: &RequestContext<'_>) -> PolicyDescription {
     let reference = PolicyRef::Customer(policy.id);
     PolicyDescription {
         policy_name: policy.name.as_str().to_owned(),
@@ -84,8 +80,8 @@ pub(super) fn listed_policy(policy: &ManagedPolicy, view: &View<'_>) -> PolicyDe
         arn: policy.arn().to_owned(),
         path: policy.path.as_str().to_owned(),
         default_version_id: version_id(policy.default_version),
-        attachment_count: view.state().attachment_count(reference, view.namespace.account),
-        permissions_boundary_usage_count: view.state().boundary_count(reference, view.namespace.account),
+        attachment_count: ctx.state().attachment_count(reference, ctx.namespace.account),
+        permissions_boundary_usage_count: ctx.state().boundary_count(reference, ctx.namespace.account),
         description: None,
         create_date: policy.created,
         update_date: policy.updated,
@@ -94,16 +90,16 @@ pub(super) fn listed_policy(policy: &ManagedPolicy, view: &View<'_>) -> PolicyDe
 }
 
 /// A managed policy, with all that is known.
-pub(super) fn policy(policy: &ManagedPolicy, view: &View<'_>) -> PolicyDescription {
+pub(super) fn policy(policy: &ManagedPolicy, ctx: &RequestContext<'_>) -> PolicyDescription {
     PolicyDescription {
         description: policy.description.clone(),
         tags: policy.tags.clone(),
-        ..listed_policy(policy, view)
+        ..listed_policy(policy, ctx)
     }
 }
 
 /// A policy that is built in. It has no date but the epoch's.
-pub(super) fn built_in_policy(policy: BuiltInPolicy, view: &View<'_>) -> PolicyDescription {
+pub(super) fn built_in_policy(policy: BuiltInPolicy, ctx: &RequestContext<'_>) -> PolicyDescription {
     let reference = PolicyRef::BuiltIn(policy);
     PolicyDescription {
         policy_name: policy.name().to_owned(),
@@ -111,8 +107,8 @@ pub(super) fn built_in_policy(policy: BuiltInPolicy, view: &View<'_>) -> PolicyD
         arn: policy.arn().to_owned(),
         path: "/".to_owned(),
         default_version_id: version_id(BUILT_IN_VERSION),
-        attachment_count: view.state().attachment_count(reference, view.namespace.account),
-        permissions_boundary_usage_count: view.state().boundary_count(reference, view.namespace.account),
+        attachment_count: ctx.state().attachment_count(reference, ctx.namespace.account),
+        permissions_boundary_usage_count: ctx.state().boundary_count(reference, ctx.namespace.account),
         description: Some(policy.description().into()),
         create_date: Timestamp::ZERO,
         update_date: Timestamp::ZERO,
@@ -157,8 +153,8 @@ pub(super) fn access_key(key: &AccessKey, user: Option<&UserName>) -> AccessKeyM
 }
 
 /// The name and the ARN of a managed policy.
-pub(super) fn name_and_arn(policy: PolicyRef, view: &View<'_>) -> Option<(String, Arc<str>)> {
-    let arn = view.state().policy_arn(policy)?;
+pub(super) fn name_and_arn(policy: PolicyRef, ctx: &RequestContext<'_>) -> Option<(String, Arc<str>)> {
+    let arn = ctx.state().policy_arn(policy)?;
     let name = arn.rsplit('/').next()?.to_owned();
     Some((name, arn))
 }

@@ -10,7 +10,7 @@ use super::validate::{AskedObject, DecisionAsked, Entity, IdentityRequest, expla
 use crate::pipeline::authorize::explain::explain;
 use crate::pipeline::authorize::{Action, Authorized, KeyObject, Object, RoleObject, SecretObject, must_be_allowed};
 use crate::pipeline::macros::use_case;
-use crate::pipeline::{Read, View};
+use crate::pipeline::{Read, RequestContext};
 
 /// The name of a role's session in an explanation that names none.
 const SESSION: &str = "explained";
@@ -25,9 +25,9 @@ use_case! {
 }
 
 impl Read for ExplainDecision {
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
         let Entity::Source(arn) = &request.entity else { return Err(ErrorCode::InternalService.into()) };
-        let own = view.as_if_by(view.principal.clone(), &request.namespace);
+        let own = ctx.as_if_by(ctx.principal.clone(), &request.namespace);
         let object = object(&request.object, &own);
         // The answer quotes the object's own policy, which not everybody may read who may simulate.
         let given = request.given.as_deref();
@@ -42,8 +42,7 @@ impl Read for ExplainDecision {
             }
             Object::Any | Object::Named { .. } | Object::Nothing => {}
         }
-        if let Some(provider) = view.state().oidc_provider(arn).filter(|found| found.account == view.namespace.account)
-        {
+        if let Some(provider) = ctx.state().oidc_provider(arn).filter(|found| found.account == ctx.namespace.account) {
             return match &object {
                 Object::Role(role) if request.action != Action::AssumeRole => {
                     Ok(role.explain_web_identity(&own, provider, request.action, &request.entries))
@@ -51,23 +50,23 @@ impl Read for ExplainDecision {
                 _ => Err(ApiError::new(ErrorCode::InvalidInput, PROVIDER_NEEDS_ROLE)),
             };
         }
-        let principal = principal(arn, view).ok_or_else(|| no_such_source(arn))?;
-        explain(&own, &view.as_if_by(principal, &request.namespace), request.action, &object, &request.entries)
+        let principal = principal(arn, ctx).ok_or_else(|| no_such_source(arn))?;
+        explain(&own, &ctx.as_if_by(principal, &request.namespace), request.action, &object, &request.entries)
     }
 }
 
-fn object<'v>(asked: &'v AskedObject, view: &'v View<'_>) -> Object<'v> {
-    let state = view.state();
+fn object<'v>(asked: &'v AskedObject, ctx: &'v RequestContext<'_>) -> Object<'v> {
+    let state = ctx.state();
     match asked {
         AskedObject::Any => Object::Any,
-        AskedObject::Secret(target) => Object::Secret(SecretObject::of(target, view)),
-        AskedObject::Role(arn) => Object::Role(RoleObject::of(arn, view)),
+        AskedObject::Secret(target) => Object::Secret(SecretObject::of(target, ctx)),
+        AskedObject::Role(arn) => Object::Role(RoleObject::of(arn, ctx)),
         AskedObject::NewSecret(arn) => {
             Object::Secret(SecretObject { arn: Cow::Borrowed(arn.as_str()), secret: None, policy: None })
         }
-        AskedObject::Key(target) => Object::Key(KeyObject::of(target, view)),
+        AskedObject::Key(target) => Object::Key(KeyObject::of(target, ctx)),
         AskedObject::Arn(arn) => {
-            let topic = state.monitoring().topic_by_arn(&view.namespace, arn);
+            let topic = state.monitoring().topic_by_arn(&ctx.namespace, arn);
             if let Some(topic) = topic.filter(|topic| topic.terms.policy.is_some()) {
                 return Object::Topic { arn, topic };
             }
@@ -80,8 +79,8 @@ fn object<'v>(asked: &'v AskedObject, view: &'v View<'_>) -> Object<'v> {
 }
 
 /// The principal that an ARN of the caller's account names. A role gets a session of its own.
-fn principal(arn: &str, view: &View<'_>) -> Option<Principal> {
-    let (account, state) = (view.namespace.account, view.state());
+fn principal(arn: &str, ctx: &RequestContext<'_>) -> Option<Principal> {
+    let (account, state) = (ctx.namespace.account, ctx.state());
     let root = Principal::Root(account);
     if root.arn() == arn {
         return Some(root);

@@ -19,7 +19,7 @@ use super::validate::{
 use super::{applied, change, describe, group, id_of, may_become, user};
 use crate::pipeline::authorize::{Action, Authorized};
 use crate::pipeline::macros::{changes, use_case};
-use crate::pipeline::{Plan, Read, View, Write};
+use crate::pipeline::{Plan, Read, RequestContext, Write};
 
 use_case! {
     /// Makes a group.
@@ -36,61 +36,61 @@ changes! {
     type Change = IdentityChange;
 
     /// Gives a group another name or path.
-    UpdateGroup(UpdateGroupInput => IdentityRequest<RenamedGroup>) -> () = update_group, change = |request, view| {
+    UpdateGroup(UpdateGroupInput => IdentityRequest<RenamedGroup>) -> () = update_group, change = |request, ctx| {
         let Entity::Group(name) = &request.entity else { return Err(no_such("group", "")) };
-        let group = group(view, name)?;
+        let group = group(ctx, name)?;
         let (name, path) = (request.name.clone(), request.path.clone());
         let future = Entity::NewGroup(path.clone().unwrap_or_else(|| group.path.clone()), name.clone().unwrap_or_else(|| group.name.clone()));
-        may_become(view, Action::UpdateGroup, &future, &[])?;
+        may_become(ctx, Action::UpdateGroup, &future, &[])?;
         Ok(IdentityChange::UpdateGroup { group: group.id, name, path })
     };
     /// Deletes a group without users and policies.
-    DeleteGroup(DeleteGroupInput => IdentityRequest<()>) -> () = delete_group, change = |request, view| {
-        id_of(&request.entity, view).map(IdentityChange::DeleteGroup)
+    DeleteGroup(DeleteGroupInput => IdentityRequest<()>) -> () = delete_group, change = |request, ctx| {
+        id_of(&request.entity, ctx).map(IdentityChange::DeleteGroup)
     };
     /// Puts a user into a group.
     AddUserToGroup(AddUserToGroupInput => IdentityRequest<Membership>) -> () = add_user_to_group,
-        change = |request, view| {
-            let group = id_of(&request.entity, view)?;
-            Ok(IdentityChange::AddUserToGroup { user: user(view, &request.user)?.id, group })
+        change = |request, ctx| {
+            let group = id_of(&request.entity, ctx)?;
+            Ok(IdentityChange::AddUserToGroup { user: user(ctx, &request.user)?.id, group })
         };
     /// Takes a user out of a group.
     RemoveUserFromGroup(RemoveUserFromGroupInput => IdentityRequest<Membership>) -> () = remove_user_from_group,
-        change = |request, view| {
-            let group = id_of(&request.entity, view)?;
-            Ok(IdentityChange::RemoveUserFromGroup { user: user(view, &request.user)?.id, group })
+        change = |request, ctx| {
+            let group = id_of(&request.entity, ctx)?;
+            Ok(IdentityChange::RemoveUserFromGroup { user: user(ctx, &request.user)?.id, group })
         };
 }
 
 impl Write for CreateGroup {
-    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
+    fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
         let new = NewGroup { id: request.id, name: request.name.clone(), path: request.path.clone() };
-        Ok(change(view, IdentityChange::CreateGroup(new)))
+        Ok(change(ctx, IdentityChange::CreateGroup(new)))
     }
 
-    fn output(done: Applied, request: &Self::Request, view: &View<'_>) -> Option<Self::Output> {
+    fn output(done: Applied, request: &Self::Request, ctx: &RequestContext<'_>) -> Option<Self::Output> {
         let group = GroupDescription {
             path: request.path.as_str().to_owned(),
             group_name: request.name.clone(),
             group_id: request.id,
-            arn: request.entity.future_arn(view.namespace.account)?,
+            arn: request.entity.future_arn(ctx.namespace.account)?,
             create_date: applied(&done)?.at,
         };
         Some(CreateGroupOutput { group })
     }
 
-    fn refused_by_identity(why: IdentityRefusal, request: &Self::Request, _: &View<'_>) -> ApiError {
+    fn refused_by_identity(why: IdentityRefusal, request: &Self::Request, _: &RequestContext<'_>) -> ApiError {
         refusal(why, &request.entity)
     }
 }
 
 impl Read for GetGroup {
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
         let Entity::Group(name) = &request.entity else { return Err(no_such("group", "")) };
-        let group = group(view, name)?;
+        let group = group(ctx, name)?;
         let listing = Listing { action: Action::GetGroup, of: &[group.id.as_str()] };
-        let (users, marker) = page_from(view, &listing, &request, |after| {
-            view.state().members(group, after).map(|user| (user.name.folded().as_ref().to_owned(), user))
+        let (users, marker) = page_from(ctx, &listing, &request, |after| {
+            ctx.state().members(group, after).map(|user| (user.name.folded().as_ref().to_owned(), user))
         })?;
         let users = users.into_iter().map(|user| describe::listed_user(user)).collect();
         Ok(GetGroupOutput { group: describe::group(group), users, marker })
@@ -98,10 +98,10 @@ impl Read for GetGroup {
 }
 
 impl Read for ListGroups {
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
         let listing = Listing { action: Action::ListGroups, of: &[&request.path_prefix] };
-        let (groups, marker) = page_from(view, &listing, &request.page, |after| {
-            let groups = view.state().groups(view.namespace.account, after);
+        let (groups, marker) = page_from(ctx, &listing, &request.page, |after| {
+            let groups = ctx.state().groups(ctx.namespace.account, after);
             groups.filter(|group| group.path.as_str().starts_with(&request.path_prefix)).map(by_name)
         })?;
         Ok(ListGroupsOutput { groups: groups.into_iter().map(|group| describe::group(group)).collect(), marker })
@@ -109,13 +109,13 @@ impl Read for ListGroups {
 }
 
 impl Read for ListGroupsForUser {
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
         let Entity::User(name) = &request.entity else { return Err(no_such("user", "")) };
-        let user = user(view, name)?;
+        let user = user(ctx, name)?;
         let listing = Listing { action: Action::ListGroupsForUser, of: &[user.id.as_str()] };
-        let mut groups: Vec<_> = user.groups.iter().filter_map(|id| view.state().group(id)).map(by_name).collect();
+        let mut groups: Vec<_> = user.groups.iter().filter_map(|id| ctx.state().group(id)).map(by_name).collect();
         groups.sort_unstable_by(|one, other| one.0.cmp(&other.0));
-        let (groups, marker) = page(view, &listing, &request, groups.into_iter())?;
+        let (groups, marker) = page(ctx, &listing, &request, groups.into_iter())?;
         Ok(ListGroupsOutput { groups: groups.into_iter().map(|group| describe::group(group)).collect(), marker })
     }
 }

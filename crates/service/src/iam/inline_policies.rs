@@ -17,7 +17,7 @@ use super::validate::{
 };
 use crate::pipeline::authorize::{Action, Authorized};
 use crate::pipeline::macros::{changes, use_case};
-use crate::pipeline::{Read, View};
+use crate::pipeline::{Read, RequestContext};
 
 use_case! {
     /// Shows an inline policy of a user.
@@ -53,20 +53,20 @@ changes! {
     DeleteRolePolicy(DeleteRolePolicyInput => IdentityRequest<InlineNamed>) -> () = delete_role_policy, change = delete;
 }
 
-fn put(request: &IdentityRequest<InlinePut>, view: &View<'_>) -> Result<IdentityChange, ApiError> {
-    let of = id_of(&request.entity, view)?;
+fn put(request: &IdentityRequest<InlinePut>, ctx: &RequestContext<'_>) -> Result<IdentityChange, ApiError> {
+    let of = id_of(&request.entity, ctx)?;
     Ok(IdentityChange::PutInlinePolicy { of, name: request.name.clone(), document: request.document.clone() })
 }
 
-fn delete(request: &IdentityRequest<InlineNamed>, view: &View<'_>) -> Result<IdentityChange, ApiError> {
+fn delete(request: &IdentityRequest<InlineNamed>, ctx: &RequestContext<'_>) -> Result<IdentityChange, ApiError> {
     // The policy is looked up for the text of a refusal.
-    get(request, view)?;
-    let of = id_of(&request.entity, view)?;
+    get(request, ctx)?;
+    let of = id_of(&request.entity, ctx)?;
     Ok(IdentityChange::DeleteInlinePolicy { of, name: request.name.clone() })
 }
 
-fn get(request: &IdentityRequest<InlineNamed>, view: &View<'_>) -> Result<InlinePolicyOutput, ApiError> {
-    let id = id_of(&request.entity, view)?;
+fn get(request: &IdentityRequest<InlineNamed>, ctx: &RequestContext<'_>) -> Result<InlinePolicyOutput, ApiError> {
+    let id = id_of(&request.entity, ctx)?;
     let (owner, kind) = match &request.entity {
         Entity::Group(name) => (IdentityName::Group(name.clone()), "group"),
         Entity::Role(name) => (IdentityName::Role(name.clone()), "role"),
@@ -74,7 +74,7 @@ fn get(request: &IdentityRequest<InlineNamed>, view: &View<'_>) -> Result<Inline
         // Nothing else has inline policies.
         _ => return Err(ErrorCode::InternalService.into()),
     };
-    let found = view.state().permissions(&id).and_then(|permissions| permissions.inline_named(&request.name));
+    let found = ctx.state().permissions(&id).and_then(|permissions| permissions.inline_named(&request.name));
     let found = found.ok_or_else(|| {
         let text = format!("The {kind} policy with name {} cannot be found.", request.name);
         ApiError::new(ErrorCode::NoSuchEntity, text)
@@ -85,26 +85,26 @@ fn get(request: &IdentityRequest<InlineNamed>, view: &View<'_>) -> Result<Inline
 fn list(
     action: Action,
     request: &IdentityRequest<Page>,
-    view: &View<'_>,
+    ctx: &RequestContext<'_>,
 ) -> Result<ListInlinePoliciesOutput, ApiError> {
-    let id = id_of(&request.entity, view)?;
+    let id = id_of(&request.entity, ctx)?;
     let listing = Listing { action, of: &[id.as_str()] };
-    let inline = view.state().permissions(&id).map(|permissions| &permissions.inline);
+    let inline = ctx.state().permissions(&id).map(|permissions| &permissions.inline);
     let names = inline.into_iter().flatten().map(|policy| (policy.name.as_str().to_owned(), policy.name.clone()));
-    let (policy_names, marker) = page(view, &listing, request, names)?;
+    let (policy_names, marker) = page(ctx, &listing, request, names)?;
     Ok(ListInlinePoliciesOutput { policy_names, marker })
 }
 
 macro_rules! reads {
     (gets: $($get:ident),+; lists: $($list:ident),+;) => {
         $(impl Read for $get {
-            async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
-                get(&request, view)
+            async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
+                get(&request, ctx)
             }
         })+
         $(impl Read for $list {
-            async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
-                list(Action::$list, &request, view)
+            async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
+                list(Action::$list, &request, ctx)
             }
         })+
     };

@@ -18,7 +18,7 @@ use super::validate::{
 use super::{applied, change, describe, id_of, note, own_policy, policy_ref};
 use crate::pipeline::authorize::{Action, Authorized, may_tag};
 use crate::pipeline::macros::{changes, use_case};
-use crate::pipeline::{Plan, Read, UseCase, View, Write};
+use crate::pipeline::{Plan, Read, RequestContext, UseCase, Write};
 
 use_case! {
     /// Makes a managed policy.
@@ -42,26 +42,26 @@ changes! {
     type Change = IdentityChange;
 
     /// Deletes a managed policy that is attached to no identity.
-    DeletePolicy(DeletePolicyInput => IdentityRequest<()>) -> () = delete_policy, change = |request, view| {
-        id_of(&request.entity, view).map(IdentityChange::DeletePolicy)
+    DeletePolicy(DeletePolicyInput => IdentityRequest<()>) -> () = delete_policy, change = |request, ctx| {
+        id_of(&request.entity, ctx).map(IdentityChange::DeletePolicy)
     };
     /// Deletes a version of a managed policy that is not in force.
     DeletePolicyVersion(DeletePolicyVersionInput => IdentityRequest<VersionAsked>) -> () = delete_policy_version,
-        change = |request, view| {
-            let (policy, version) = version_of(request, view)?;
+        change = |request, ctx| {
+            let (policy, version) = version_of(request, ctx)?;
             Ok(IdentityChange::DeletePolicyVersion { policy, version })
         };
     /// Puts a version of a managed policy in force.
     SetDefaultPolicyVersion(SetDefaultPolicyVersionInput => IdentityRequest<VersionAsked>) -> ()
-        = set_default_policy_version, change = |request, view| {
-            let (policy, version) = version_of(request, view)?;
+        = set_default_policy_version, change = |request, ctx| {
+            let (policy, version) = version_of(request, ctx)?;
             Ok(IdentityChange::SetDefaultPolicyVersion { policy, version })
         };
 }
 
 impl Write for CreatePolicy {
-    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
-        may_tag(view, Action::TagPolicy, &request.tags, &**request)?;
+    fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        may_tag(ctx, Action::TagPolicy, &request.tags, &**request)?;
         let new = NewPolicy {
             id: request.id,
             name: request.name.clone(),
@@ -70,15 +70,15 @@ impl Write for CreatePolicy {
             document: request.document.clone(),
             tags: request.tags.clone(),
         };
-        Ok(change(view, IdentityChange::CreatePolicy(new)))
+        Ok(change(ctx, IdentityChange::CreatePolicy(new)))
     }
 
-    fn output(done: Applied, request: &Self::Request, view: &View<'_>) -> Option<Self::Output> {
+    fn output(done: Applied, request: &Self::Request, ctx: &RequestContext<'_>) -> Option<Self::Output> {
         let applied = applied(&done)?;
         let policy = PolicyDescription {
             policy_name: request.name.as_str().to_owned(),
             policy_id: request.id.as_str().to_owned(),
-            arn: request.entity.future_arn(view.namespace.account)?,
+            arn: request.entity.future_arn(ctx.namespace.account)?,
             path: request.path.as_str().to_owned(),
             default_version_id: describe::version_id(applied.version?),
             attachment_count: 0,
@@ -91,19 +91,19 @@ impl Write for CreatePolicy {
         Some(PolicyOutput { policy })
     }
 
-    fn refused_by_identity(why: IdentityRefusal, request: &Self::Request, _: &View<'_>) -> ApiError {
+    fn refused_by_identity(why: IdentityRefusal, request: &Self::Request, _: &RequestContext<'_>) -> ApiError {
         refusal(why, &request.entity)
     }
 }
 
 impl Write for CreatePolicyVersion {
-    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
-        new_version(request, view).map(|new| change(view, new))
+    fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        new_version(request, ctx).map(|new| change(ctx, new))
     }
 
-    fn output(done: Applied, request: &Self::Request, view: &View<'_>) -> Option<Self::Output> {
+    fn output(done: Applied, request: &Self::Request, ctx: &RequestContext<'_>) -> Option<Self::Output> {
         let applied = applied(&done)?;
-        note(Self::ACTION, &new_version(request, view).ok()?, view);
+        note(Self::ACTION, &new_version(request, ctx).ok()?, ctx);
         let policy_version = PolicyVersionDescription {
             document: None,
             version_id: describe::version_id(applied.version?),
@@ -113,28 +113,28 @@ impl Write for CreatePolicyVersion {
         Some(PolicyVersionOutput { policy_version })
     }
 
-    fn refused_by_identity(why: IdentityRefusal, request: &Self::Request, _: &View<'_>) -> ApiError {
+    fn refused_by_identity(why: IdentityRefusal, request: &Self::Request, _: &RequestContext<'_>) -> ApiError {
         refusal(why, &request.entity)
     }
 }
 
 impl Read for GetPolicy {
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
         let arn = arn(&request.entity);
-        let policy = match policy_ref(view, arn)? {
-            PolicyRef::BuiltIn(policy) => describe::built_in_policy(policy, view),
-            PolicyRef::Customer(_) => describe::policy(own_policy(view, arn)?, view),
+        let policy = match policy_ref(ctx, arn)? {
+            PolicyRef::BuiltIn(policy) => describe::built_in_policy(policy, ctx),
+            PolicyRef::Customer(_) => describe::policy(own_policy(ctx, arn)?, ctx),
         };
         Ok(PolicyOutput { policy })
     }
 }
 
 impl Read for ListPolicies {
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
         let asked: &ListedPolicies = &request;
         let scope = format!("{}{}{}{:?}", asked.built_in, asked.customer, asked.only_attached, asked.usage);
         let listing = Listing { action: Action::ListPolicies, of: &[&scope, &asked.path_prefix] };
-        let (state, account) = (view.state(), view.namespace.account);
+        let (state, account) = (ctx.state(), ctx.namespace.account);
         let mut built_in: Vec<_> = state::BuiltInPolicy::ALL.iter().filter(|_| asked.built_in).collect();
         built_in.sort_unstable_by_key(|policy| policy.name().to_ascii_lowercase());
         let built_in = built_in
@@ -150,7 +150,7 @@ impl Read for ListPolicies {
             };
             path.starts_with(&asked.path_prefix) && has_usage && (!asked.only_attached || attached())
         };
-        let (policies, marker) = page_from(view, &listing, &asked.page, |after| {
+        let (policies, marker) = page_from(ctx, &listing, &asked.page, |after| {
             // Built-in policies come last.
             let has_customers = asked.customer && after.is_none_or(|key| key.starts_with('0'));
             let customer = state.managed_policies(account, after.and_then(|key| key.strip_prefix('0')));
@@ -161,10 +161,10 @@ impl Read for ListPolicies {
         })?;
         let described = policies.into_iter().filter_map(|policy| match policy {
             PolicyRef::BuiltIn(policy) => {
-                Some(PolicyDescription { description: None, ..describe::built_in_policy(policy, view) })
+                Some(PolicyDescription { description: None, ..describe::built_in_policy(policy, ctx) })
             }
             PolicyRef::Customer(id) => {
-                view.state().managed_policy(&id).map(|policy| describe::listed_policy(policy, view))
+                ctx.state().managed_policy(&id).map(|policy| describe::listed_policy(policy, ctx))
             }
         });
         Ok(ListPoliciesOutput { policies: described.collect(), marker })
@@ -172,8 +172,8 @@ impl Read for ListPolicies {
 }
 
 impl Read for GetPolicyVersion {
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
-        let versions = versions(arn(&request.entity), view)?;
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
+        let versions = versions(arn(&request.entity), ctx)?;
         let found = versions.into_iter().find(|(number, _)| Some(*number) == request.number);
         let found = found.ok_or_else(|| no_such_version(arn(&request.entity), &request.given))?;
         Ok(PolicyVersionOutput { policy_version: found.1 })
@@ -181,9 +181,9 @@ impl Read for GetPolicyVersion {
 }
 
 impl Read for ListPolicyVersions {
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
         let arn = arn(&request.entity);
-        let mut versions = versions(arn, view)?;
+        let mut versions = versions(arn, ctx)?;
         versions.sort_unstable_by_key(|(number, _)| std::cmp::Reverse(*number));
         let listing = Listing { action: Action::ListPolicyVersions, of: &[arn] };
         let entries = versions.into_iter().map(|(number, version)| {
@@ -191,31 +191,34 @@ impl Read for ListPolicyVersions {
             // Keys rise while the numbers fall.
             (format!("{:010}", u32::MAX - number), version)
         });
-        let (versions, marker) = page(view, &listing, &request, entries)?;
+        let (versions, marker) = page(ctx, &listing, &request, entries)?;
         Ok(ListPolicyVersionsOutput { versions, marker })
     }
 }
 
-fn versions(arn: &str, view: &View<'_>) -> Result<Vec<(u32, PolicyVersionDescription)>, ApiError> {
-    Ok(match policy_ref(view, arn)? {
+fn versions(arn: &str, ctx: &RequestContext<'_>) -> Result<Vec<(u32, PolicyVersionDescription)>, ApiError> {
+    Ok(match policy_ref(ctx, arn)? {
         PolicyRef::BuiltIn(policy) => vec![describe::built_in_version(policy)],
         PolicyRef::Customer(_) => {
-            let policy = own_policy(view, arn)?;
+            let policy = own_policy(ctx, arn)?;
             policy.versions.iter().map(|version| (version.number, describe::version(policy, version))).collect()
         }
     })
 }
 
-fn new_version(request: &IdentityRequest<NewVersion>, view: &View<'_>) -> Result<IdentityChange, ApiError> {
-    let policy = id_of(&request.entity, view)?;
+fn new_version(request: &IdentityRequest<NewVersion>, ctx: &RequestContext<'_>) -> Result<IdentityChange, ApiError> {
+    let policy = id_of(&request.entity, ctx)?;
     let (document, set_default) = (request.document.clone(), request.set_default);
     Ok(IdentityChange::CreatePolicyVersion { policy, document, set_default })
 }
 
 /// A version that is there, for the words of a refusal.
-fn version_of(request: &IdentityRequest<VersionAsked>, view: &View<'_>) -> Result<(types::UniqueId, u32), ApiError> {
+fn version_of(
+    request: &IdentityRequest<VersionAsked>,
+    ctx: &RequestContext<'_>,
+) -> Result<(types::UniqueId, u32), ApiError> {
     let arn = arn(&request.entity);
-    let policy = own_policy(view, arn)?;
+    let policy = own_policy(ctx, arn)?;
     let version = request.number.filter(|number| policy.version(*number).is_some());
     version.map(|version| (policy.id, version)).ok_or_else(|| no_such_version(arn, &request.given))
 }

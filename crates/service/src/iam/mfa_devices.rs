@@ -22,7 +22,7 @@ use super::validate::{
 use super::{change, describe, id_of, qr_code, tags};
 use crate::pipeline::authorize::{Action, Authorized};
 use crate::pipeline::macros::{changes, use_case};
-use crate::pipeline::{Plan, Read, View, Write};
+use crate::pipeline::{Plan, Read, RequestContext, Write};
 use crate::sts::mfa;
 
 const NOT_CONSECUTIVE: &str = "Authentication code for device is not valid.";
@@ -45,70 +45,70 @@ changes! {
 
     /// Deletes a device that belongs to no user.
     DeleteVirtualMFADevice(DeleteVirtualMFADeviceInput => IdentityRequest<MfaDeviceAsked>) -> ()
-        = delete_virtual_mfa_device, change = |request, view| {
-            device(&request.0, view).map(|device| IdentityChange::DeleteMfaDevice(device.serial.clone()))
+        = delete_virtual_mfa_device, change = |request, ctx| {
+            device(&request.0, ctx).map(|device| IdentityChange::DeleteMfaDevice(device.serial.clone()))
         };
     /// Gives a device to a user who can show two codes of it.
     EnableMFADevice(EnableMFADeviceInput => IdentityRequest<TwoCodes>) -> () = enable_mfa_device,
-        change = |request, view| {
-            let user = id_of(&request.entity, view)?;
-            let device = device(&request.serial, view)?;
+        change = |request, ctx| {
+            let user = id_of(&request.entity, ctx)?;
+            let device = device(&request.serial, ctx)?;
             if device.enabled.is_some() {
                 // This comes before the caller learns which codes the device shows.
                 return Err(refusal(IdentityRefusal::MfaDeviceInUse, &request.entity));
             }
-            let (drift, step) = follow(device, request, view)?;
+            let (drift, step) = follow(device, request, ctx)?;
             Ok(changed(device, MfaChange::Enable { user, drift, step }))
         };
     /// Takes a device from its user.
     DeactivateMFADevice(DeactivateMFADeviceInput => IdentityRequest<MfaDeviceAsked>) -> () = deactivate_mfa_device,
-        change = |request, view| {
-            let user = id_of(&request.entity, view)?;
-            Ok(changed(device_of(user, &request.0, view)?, MfaChange::Deactivate))
+        change = |request, ctx| {
+            let user = id_of(&request.entity, ctx)?;
+            Ok(changed(device_of(user, &request.0, ctx)?, MfaChange::Deactivate))
         };
     /// Sets tags of a device.
-    TagMFADevice(TagMFADeviceInput => IdentityRequest<Vec<Tag>>) -> () = tag_mfa_device, change = |request, view| {
-        let device = subject(&request.entity, view)?;
+    TagMFADevice(TagMFADeviceInput => IdentityRequest<Vec<Tag>>) -> () = tag_mfa_device, change = |request, ctx| {
+        let device = subject(&request.entity, ctx)?;
         let stays = |known: &&Tag| !request.iter().any(|tag| tag.key.eq_ignore_ascii_case(&known.key));
         let tags = device.tags.iter().filter(stays).chain(&***request).cloned().collect();
         Ok(IdentityChange::TagMfaDevice { serial: device.serial.clone(), tags })
     };
     /// Removes tags of a device.
     UntagMFADevice(UntagMFADeviceInput => IdentityRequest<Vec<Arc<str>>>) -> () = untag_mfa_device,
-        change = |request, view| {
-            let device = subject(&request.entity, view)?;
+        change = |request, ctx| {
+            let device = subject(&request.entity, ctx)?;
             let stays = |known: &&Tag| !request.iter().any(|key| key.eq_ignore_ascii_case(&known.key));
             let tags = device.tags.iter().filter(stays).cloned().collect();
             Ok(IdentityChange::TagMfaDevice { serial: device.serial.clone(), tags })
         };
     /// Follows the clock of a device again.
     ResyncMFADevice(ResyncMFADeviceInput => IdentityRequest<TwoCodes>) -> () = resync_mfa_device,
-        change = |request, view| {
-            let device = device_of(id_of(&request.entity, view)?, &request.serial, view)?;
-            let (drift, step) = follow(device, request, view)?;
+        change = |request, ctx| {
+            let device = device_of(id_of(&request.entity, ctx)?, &request.serial, ctx)?;
+            let (drift, step) = follow(device, request, ctx)?;
             Ok(changed(device, MfaChange::Resync { drift, step }))
         };
 }
 
 /// The device that is itself the subject of a request.
-fn subject<'v>(entity: &Entity, view: &'v View<'_>) -> Result<&'v Arc<MfaDevice>, ApiError> {
+fn subject<'v>(entity: &Entity, ctx: &'v RequestContext<'_>) -> Result<&'v Arc<MfaDevice>, ApiError> {
     let Entity::MfaDevice(serial) = entity else { return Err(ErrorCode::InternalService.into()) };
-    device(serial, view)
+    device(serial, ctx)
 }
 
-fn device<'v>(serial: &str, view: &'v View<'_>) -> Result<&'v Arc<MfaDevice>, ApiError> {
-    let device = view.state().mfa_device(serial).filter(|device| device.account == view.namespace.account);
+fn device<'v>(serial: &str, ctx: &'v RequestContext<'_>) -> Result<&'v Arc<MfaDevice>, ApiError> {
+    let device = ctx.state().mfa_device(serial).filter(|device| device.account == ctx.namespace.account);
     device.ok_or_else(|| no_such_device(serial))
 }
 
-fn device_of<'v>(user: UniqueId, serial: &str, view: &'v View<'_>) -> Result<&'v Arc<MfaDevice>, ApiError> {
+fn device_of<'v>(user: UniqueId, serial: &str, ctx: &'v RequestContext<'_>) -> Result<&'v Arc<MfaDevice>, ApiError> {
     let is_of = |device: &&Arc<MfaDevice>| device.enabled.is_some_and(|enabled| enabled.user == user);
     let text = "MFA Device invalid for user.";
-    device(serial, view).ok().filter(is_of).ok_or_else(|| ApiError::new(ErrorCode::NoSuchEntity, text))
+    device(serial, ctx).ok().filter(is_of).ok_or_else(|| ApiError::new(ErrorCode::NoSuchEntity, text))
 }
 
-fn follow(device: &MfaDevice, codes: &TwoCodes, view: &View<'_>) -> Result<(i64, u64), ApiError> {
-    let followed = mfa::Codes::of(device, view.barrier)?.follow(codes.first, codes.second, view.now);
+fn follow(device: &MfaDevice, codes: &TwoCodes, ctx: &RequestContext<'_>) -> Result<(i64, u64), ApiError> {
+    let followed = mfa::Codes::of(device, ctx.barrier)?.follow(codes.first, codes.second, ctx.now);
     followed.ok_or_else(|| ApiError::new(ErrorCode::InvalidAuthenticationCode, NOT_CONSECUTIVE))
 }
 
@@ -117,15 +117,15 @@ fn changed(device: &MfaDevice, change: MfaChange) -> IdentityChange {
 }
 
 impl Write for CreateVirtualMFADevice {
-    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
-        let seed = mfa::seal_seed(view.barrier, &request.serial, &request.seed);
+    fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        let seed = mfa::seal_seed(ctx.barrier, &request.serial, &request.seed);
         let new = NewMfaDevice { serial: request.serial.clone(), seed, tags: request.tags.clone() };
-        Ok(change(view, IdentityChange::CreateMfaDevice(new)))
+        Ok(change(ctx, IdentityChange::CreateMfaDevice(new)))
     }
 
-    fn output(_: Applied, request: &Self::Request, view: &View<'_>) -> Option<Self::Output> {
+    fn output(_: Applied, request: &Self::Request, ctx: &RequestContext<'_>) -> Option<Self::Output> {
         let base32 = mfa::base32(&request.seed);
-        let address = qr_code::address(&request.name, view.namespace.account, &base32);
+        let address = qr_code::address(&request.name, ctx.namespace.account, &base32);
         Some(CreateVirtualMFADeviceOutput {
             serial_number: request.serial.as_ref().to_owned(),
             // The seed counts; without its picture it can be typed.
@@ -135,16 +135,16 @@ impl Write for CreateVirtualMFADevice {
         })
     }
 
-    fn refused_by_identity(why: IdentityRefusal, request: &Self::Request, _: &View<'_>) -> ApiError {
+    fn refused_by_identity(why: IdentityRefusal, request: &Self::Request, _: &RequestContext<'_>) -> ApiError {
         refusal(why, &request.entity)
     }
 }
 
 impl Read for ListMFADevices {
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
-        let user = view.state().user(&id_of(&request.entity, view)?).ok_or(ErrorCode::InternalService)?;
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
+        let user = ctx.state().user(&id_of(&request.entity, ctx)?).ok_or(ErrorCode::InternalService)?;
         let listing = Listing { action: Action::ListMFADevices, of: &[user.id.as_str()] };
-        let devices = view.state().mfa_devices_of(user.id).filter_map(|device| {
+        let devices = ctx.state().mfa_devices_of(user.id).filter_map(|device| {
             let description = MfaDeviceDescription {
                 user_name: user.name.clone(),
                 serial_number: device.serial.as_ref().to_owned(),
@@ -152,13 +152,13 @@ impl Read for ListMFADevices {
             };
             Some((device.serial.as_ref().to_owned(), description))
         });
-        let (mfa_devices, marker) = page(view, &listing, &request, devices)?;
+        let (mfa_devices, marker) = page(ctx, &listing, &request, devices)?;
         Ok(ListMFADevicesOutput { mfa_devices, marker })
     }
 }
 
 impl Read for ListVirtualMFADevices {
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
         let assigned = match request.assigned {
             None => "any",
             Some(true) => "assigned",
@@ -166,7 +166,7 @@ impl Read for ListVirtualMFADevices {
         };
         let listing = Listing { action: Action::ListVirtualMFADevices, of: &[assigned] };
         let described = |device: &Arc<MfaDevice>| {
-            let user = device.enabled.and_then(|enabled| view.state().user(&enabled.user));
+            let user = device.enabled.and_then(|enabled| ctx.state().user(&enabled.user));
             let description = VirtualMfaDeviceDescription {
                 serial_number: device.serial.as_ref().to_owned(),
                 user: user.map(|user| describe::listed_user(user)),
@@ -175,16 +175,16 @@ impl Read for ListVirtualMFADevices {
             (device.serial.as_ref().to_owned(), description)
         };
         let is_listed = |device: &&Arc<MfaDevice>| request.assigned.is_none_or(|is| device.enabled.is_some() == is);
-        let (virtual_mfa_devices, marker) = page_from(view, &listing, &request.page, |after| {
-            view.state().mfa_devices(view.namespace.account, after).filter(is_listed).map(described)
+        let (virtual_mfa_devices, marker) = page_from(ctx, &listing, &request.page, |after| {
+            ctx.state().mfa_devices(ctx.namespace.account, after).filter(is_listed).map(described)
         })?;
         Ok(ListVirtualMFADevicesOutput { virtual_mfa_devices, marker })
     }
 }
 
 impl Read for ListMFADeviceTags {
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
-        let device = subject(&request.entity, view)?;
-        tags::listed(Action::ListMFADeviceTags, &device.serial, &device.tags, &request, view)
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
+        let device = subject(&request.entity, ctx)?;
+        tags::listed(Action::ListMFADeviceTags, &device.serial, &device.tags, &request, ctx)
     }
 }

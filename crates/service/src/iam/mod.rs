@@ -39,7 +39,7 @@ use state::{
 use types::{ApiError, ErrorCode, GroupName, Principal, RoleName, Tag, UniqueId, UserName};
 
 use crate::pipeline::authorize::{Action, Object, must_be_allowed};
-use crate::pipeline::{Change, Plan, View, audit};
+use crate::pipeline::{Change, Plan, RequestContext, audit};
 use validate::{Entity, IdentityRequest, no_such, no_such_policy};
 
 pub(crate) use access_keys::{CreateAccessKey, DeleteAccessKey, GetAccessKeyLastUsed, ListAccessKeys, UpdateAccessKey};
@@ -90,45 +90,45 @@ pub(crate) use users::{CreateUser, DeleteUser, GetUser, ListUsers, UpdateUser};
 const NO_USER: &str = "Must specify userName when calling with non-User credentials";
 const OTHERS_POLICY: &str = "Policy is outside your own account.";
 
-fn user<'v>(view: &'v View<'_>, name: &UserName) -> Result<&'v Arc<User>, ApiError> {
-    view.state().user_named(view.namespace.account, name).ok_or_else(|| no_such("user", name))
+fn user<'v>(ctx: &'v RequestContext<'_>, name: &UserName) -> Result<&'v Arc<User>, ApiError> {
+    ctx.state().user_named(ctx.namespace.account, name).ok_or_else(|| no_such("user", name))
 }
 
-fn group<'v>(view: &'v View<'_>, name: &GroupName) -> Result<&'v Arc<Group>, ApiError> {
-    view.state().group_named(view.namespace.account, name).ok_or_else(|| no_such("group", name))
+fn group<'v>(ctx: &'v RequestContext<'_>, name: &GroupName) -> Result<&'v Arc<Group>, ApiError> {
+    ctx.state().group_named(ctx.namespace.account, name).ok_or_else(|| no_such("group", name))
 }
 
-fn role<'v>(view: &'v View<'_>, name: &RoleName) -> Result<&'v Arc<Role>, ApiError> {
-    view.state().role_named(view.namespace.account, name).ok_or_else(|| no_such("role", name))
+fn role<'v>(ctx: &'v RequestContext<'_>, name: &RoleName) -> Result<&'v Arc<Role>, ApiError> {
+    ctx.state().role_named(ctx.namespace.account, name).ok_or_else(|| no_such("role", name))
 }
 
 /// A managed policy that the account may use: one of its own, or a built-in one.
-pub(crate) fn policy_ref(view: &View<'_>, arn: &str) -> Result<PolicyRef, ApiError> {
-    let found = view.state().policy_ref(arn).filter(|policy| match policy {
+pub(crate) fn policy_ref(ctx: &RequestContext<'_>, arn: &str) -> Result<PolicyRef, ApiError> {
+    let found = ctx.state().policy_ref(arn).filter(|policy| match policy {
         PolicyRef::BuiltIn(_) => true,
         PolicyRef::Customer(id) => {
-            view.state().managed_policy(id).is_some_and(|policy| policy.account == view.namespace.account)
+            ctx.state().managed_policy(id).is_some_and(|policy| policy.account == ctx.namespace.account)
         }
     });
     found.ok_or_else(|| no_such_policy(arn))
 }
 
 /// A managed policy of the account itself, which can be changed.
-fn own_policy<'v>(view: &'v View<'_>, arn: &str) -> Result<&'v Arc<ManagedPolicy>, ApiError> {
-    match policy_ref(view, arn)? {
+fn own_policy<'v>(ctx: &'v RequestContext<'_>, arn: &str) -> Result<&'v Arc<ManagedPolicy>, ApiError> {
+    match policy_ref(ctx, arn)? {
         PolicyRef::BuiltIn(_) => Err(ApiError::new(ErrorCode::AccessDenied, OTHERS_POLICY)),
-        PolicyRef::Customer(id) => view.state().managed_policy(&id).ok_or_else(|| no_such_policy(arn)),
+        PolicyRef::Customer(id) => ctx.state().managed_policy(&id).ok_or_else(|| no_such_policy(arn)),
     }
 }
 
 /// The id of what a request is about.
-pub(crate) fn id_of(entity: &Entity, view: &View<'_>) -> Result<UniqueId, ApiError> {
+pub(crate) fn id_of(entity: &Entity, ctx: &RequestContext<'_>) -> Result<UniqueId, ApiError> {
     match entity {
-        Entity::User(name) => user(view, name).map(|user| user.id),
-        Entity::Group(name) => group(view, name).map(|group| group.id),
-        Entity::Role(name) => role(view, name).map(|role| role.id),
-        Entity::Policy(arn) => own_policy(view, arn).map(|policy| policy.id),
-        Entity::Caller => caller(view).map(|user| user.id),
+        Entity::User(name) => user(ctx, name).map(|user| user.id),
+        Entity::Group(name) => group(ctx, name).map(|group| group.id),
+        Entity::Role(name) => role(ctx, name).map(|role| role.id),
+        Entity::Policy(arn) => own_policy(ctx, arn).map(|policy| policy.id),
+        Entity::Caller => caller(ctx).map(|user| user.id),
         // Requests on these ask for no id.
         _ => Err(ErrorCode::InternalService.into()),
     }
@@ -138,37 +138,37 @@ pub(crate) fn id_of(entity: &Entity, view: &View<'_>) -> Result<UniqueId, ApiErr
 /// a policy on a path could be escaped by a move.
 ///
 /// Source: "UpdateUser" and "UpdateGroup" in the IAM API reference: the permission is needed on both ARNs.
-fn may_become(view: &View<'_>, action: Action, future: &Entity, tags: &[Tag]) -> Result<(), ApiError> {
-    let arn = future.future_arn(view.namespace.account).ok_or(ErrorCode::InternalService)?;
+fn may_become(ctx: &RequestContext<'_>, action: Action, future: &Entity, tags: &[Tag]) -> Result<(), ApiError> {
+    let arn = future.future_arn(ctx.namespace.account).ok_or(ErrorCode::InternalService)?;
     let object = Object::Named { arn: arn.as_str().into(), tags };
-    must_be_allowed(view, action, &object, Some(&arn)).map(drop)
+    must_be_allowed(ctx, action, &object, Some(&arn)).map(drop)
 }
 
 /// The user that calls.
-fn caller<'v>(view: &'v View<'_>) -> Result<&'v Arc<User>, ApiError> {
-    let Principal::User(user) = &view.principal else { return Err(ApiError::new(ErrorCode::Validation, NO_USER)) };
-    view.state().user(&user.id).ok_or_else(|| no_such("user", &user.name))
+fn caller<'v>(ctx: &'v RequestContext<'_>) -> Result<&'v Arc<User>, ApiError> {
+    let Principal::User(user) = &ctx.principal else { return Err(ApiError::new(ErrorCode::Validation, NO_USER)) };
+    ctx.state().user(&user.id).ok_or_else(|| no_such("user", &user.name))
 }
 
 /// The owner of the access keys that a request concerns.
-fn owner(entity: &Entity, view: &View<'_>) -> Result<Owner, ApiError> {
-    match (entity, &view.principal) {
+fn owner(entity: &Entity, ctx: &RequestContext<'_>) -> Result<Owner, ApiError> {
+    match (entity, &ctx.principal) {
         (Entity::Caller, Principal::Root(account)) => Ok(Owner::Root(*account)),
-        _ => id_of(entity, view).map(Owner::User),
+        _ => id_of(entity, ctx).map(Owner::User),
     }
 }
 
 /// Proposes a change of an identity.
-fn change<T>(view: &View<'_>, change: IdentityChange) -> Plan<T> {
-    let account = view.namespace.account;
+fn change<T>(ctx: &RequestContext<'_>, change: IdentityChange) -> Plan<T> {
+    let account = ctx.namespace.account;
     Plan::Propose(state::Command::ChangeIdentity(state::ChangeIdentity { account, change }))
 }
 
-/// Records a change that was applied, if it concerns root or administrators. `view` is the one that the change was
+/// Records a change that was applied, if it concerns root or administrators. `ctx` is the one that the change was
 /// planned on.
-fn note(action: Action, change: &IdentityChange, view: &View<'_>) {
-    if let Some(subject) = administrators::concerned(change, view.state()) {
-        audit::administration(action, view, &subject);
+fn note(action: Action, change: &IdentityChange, ctx: &RequestContext<'_>) {
+    if let Some(subject) = administrators::concerned(change, ctx.state()) {
+        audit::administration(action, ctx, &subject);
     }
 }
 
@@ -181,18 +181,18 @@ const fn applied(applied: &Applied) -> Option<IdentityApplied> {
 }
 
 impl<A> Change<IdentityRequest<A>> for IdentityChange {
-    fn plan<T: Default>(self, _: &IdentityRequest<A>, view: &View<'_>) -> Result<Plan<T>, ApiError> {
-        Ok(change(view, self))
+    fn plan<T: Default>(self, _: &IdentityRequest<A>, ctx: &RequestContext<'_>) -> Result<Plan<T>, ApiError> {
+        Ok(change(ctx, self))
     }
 
     fn matches(result: &Applied) -> bool {
         applied(result).is_some()
     }
 
-    fn on_applied(action: Action, change: impl FnOnce() -> Result<Self, ApiError>, view: &View<'_>) {
+    fn on_applied(action: Action, change: impl FnOnce() -> Result<Self, ApiError>, ctx: &RequestContext<'_>) {
         // On the same view it is the same change.
         if let Ok(change) = change() {
-            note(action, &change, view);
+            note(action, &change, ctx);
         }
     }
 

@@ -26,7 +26,7 @@ use super::validate::{
 use super::{change, note, tags};
 use crate::pipeline::authorize::{Action, Authorized, may_tag};
 use crate::pipeline::macros::{changes, use_case};
-use crate::pipeline::{Plan, Read, UseCase, View, Write};
+use crate::pipeline::{Plan, Read, RequestContext, UseCase, Write};
 
 use_case! {
     /// Makes an identity provider known.
@@ -48,13 +48,13 @@ changes! {
 
     /// Has an identity provider be known no more. Sessions that it has vouched for go on.
     DeleteOpenIDConnectProvider(DeleteOpenIDConnectProviderInput => IdentityRequest<()>) -> ()
-        = delete_open_id_connect_provider, change = |request, view| {
-            provider(&request.entity, view).map(|known| IdentityChange::DeleteOidcProvider(known.facts.arn.clone()))
+        = delete_open_id_connect_provider, change = |request, ctx| {
+            provider(&request.entity, ctx).map(|known| IdentityChange::DeleteOidcProvider(known.facts.arn.clone()))
         };
     /// Lets an audience in. One that is there stays so.
     AddClientIDToOpenIDConnectProvider(AddClientIDToOpenIDConnectProviderInput => IdentityRequest<ClientId>) -> ()
-        = add_client_id_to_open_id_connect_provider, change = |request, view| {
-            let mut facts = provider(&request.entity, view)?.facts.clone();
+        = add_client_id_to_open_id_connect_provider, change = |request, ctx| {
+            let mut facts = provider(&request.entity, ctx)?.facts.clone();
             if !facts.client_ids.contains(&request.0) {
                 if facts.client_ids.len() >= limits::CLIENT_IDS_PER_PROVIDER {
                     let most = limits::CLIENT_IDS_PER_PROVIDER;
@@ -67,40 +67,40 @@ changes! {
         };
     /// Removes an audience from an identity provider. An audience that the provider does not have is no error.
     RemoveClientIDFromOpenIDConnectProvider(RemoveClientIDFromOpenIDConnectProviderInput => IdentityRequest<ClientId>)
-        -> () = remove_client_id_from_open_id_connect_provider, change = |request, view| {
-            let mut facts = provider(&request.entity, view)?.facts.clone();
+        -> () = remove_client_id_from_open_id_connect_provider, change = |request, ctx| {
+            let mut facts = provider(&request.entity, ctx)?.facts.clone();
             facts.client_ids.retain(|known| *known != request.0);
             Ok(IdentityChange::ChangeOidcProvider(facts))
         };
     /// Changes the thumbprints of an identity provider.
     UpdateOpenIDConnectProviderThumbprint(UpdateOpenIDConnectProviderThumbprintInput => IdentityRequest<Thumbprints>)
-        -> () = update_open_id_connect_provider_thumbprint, change = |request, view| {
-            let known = provider(&request.entity, view)?;
+        -> () = update_open_id_connect_provider_thumbprint, change = |request, ctx| {
+            let known = provider(&request.entity, ctx)?;
             let facts = ProviderFacts { thumbprints: request.0.clone(), ..known.facts.clone() };
             Ok(IdentityChange::ChangeOidcProvider(facts))
         };
     /// Changes the keys of an identity provider, or where they are fetched.
     UpdateOpenIDConnectProviderKeys(UpdateOpenIDConnectProviderKeysInput => IdentityRequest<KeySource>) -> ()
-        = update_open_id_connect_provider_keys, change = |request, view| {
-            let known = provider(&request.entity, view)?;
+        = update_open_id_connect_provider_keys, change = |request, ctx| {
+            let known = provider(&request.entity, ctx)?;
             Ok(IdentityChange::ChangeOidcProvider(with_source(known.facts.clone(), request)))
         };
     /// Has an API server review the tokens of an identity provider, or nobody.
     UpdateOpenIDConnectProviderTokenReview(UpdateOpenIDConnectProviderTokenReviewInput => IdentityRequest<Option<ApiServerAsked>>)
-        -> () = update_open_id_connect_provider_token_review, change = |request, view| {
-            let provider = provider(&request.entity, view)?.facts.arn.clone();
+        -> () = update_open_id_connect_provider_token_review, change = |request, ctx| {
+            let provider = provider(&request.entity, ctx)?.facts.arn.clone();
             let asked: &Option<ApiServerAsked> = request;
             let review = asked.as_ref().map(|asked| TokenReview {
                 server: asked.server.clone(),
-                credential: seal_credential(view.barrier, &provider, &asked.credential),
+                credential: seal_credential(ctx.barrier, &provider, &asked.credential),
                 authorities: asked.authorities.clone(),
             });
             Ok(IdentityChange::ReviewTokens { provider, review })
         };
     /// Sets tags of an identity provider.
     TagOpenIDConnectProvider(TagOpenIDConnectProviderInput => IdentityRequest<Vec<Tag>>) -> ()
-        = tag_open_id_connect_provider, change = |request, view| {
-            let mut facts = provider(&request.entity, view)?.facts.clone();
+        = tag_open_id_connect_provider, change = |request, ctx| {
+            let mut facts = provider(&request.entity, ctx)?.facts.clone();
             let is_new = |known: &Tag| !request.iter().any(|tag| tag.key.eq_ignore_ascii_case(&known.key));
             facts.tags.retain(is_new);
             facts.tags.extend(request.iter().cloned());
@@ -108,16 +108,16 @@ changes! {
         };
     /// Removes tags of an identity provider.
     UntagOpenIDConnectProvider(UntagOpenIDConnectProviderInput => IdentityRequest<Vec<Arc<str>>>) -> ()
-        = untag_open_id_connect_provider, change = |request, view| {
-            let mut facts = provider(&request.entity, view)?.facts.clone();
+        = untag_open_id_connect_provider, change = |request, ctx| {
+            let mut facts = provider(&request.entity, ctx)?.facts.clone();
             facts.tags.retain(|tag| !request.iter().any(|key| key.eq_ignore_ascii_case(&tag.key)));
             Ok(IdentityChange::ChangeOidcProvider(facts))
         };
 }
 
-fn provider<'v>(entity: &Entity, view: &'v View<'_>) -> Result<&'v Arc<OidcProvider>, ApiError> {
+fn provider<'v>(entity: &Entity, ctx: &'v RequestContext<'_>) -> Result<&'v Arc<OidcProvider>, ApiError> {
     let Entity::OidcProvider(arn) = entity else { return Err(ErrorCode::InternalService.into()) };
-    let provider = view.state().oidc_provider(arn).filter(|provider| provider.account == view.namespace.account);
+    let provider = ctx.state().oidc_provider(arn).filter(|provider| provider.account == ctx.namespace.account);
     provider.ok_or_else(|| no_such_provider(arn))
 }
 
@@ -146,25 +146,25 @@ fn with_source(facts: ProviderFacts, source: &KeySource) -> ProviderFacts {
 }
 
 impl Write for CreateOpenIDConnectProvider {
-    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
-        may_tag(view, Action::TagOpenIDConnectProvider, &request.tags, &**request)?;
-        Ok(change(view, new_provider(request)))
+    fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        may_tag(ctx, Action::TagOpenIDConnectProvider, &request.tags, &**request)?;
+        Ok(change(ctx, new_provider(request)))
     }
 
-    fn output(_: Applied, request: &Self::Request, view: &View<'_>) -> Option<Self::Output> {
-        note(Self::ACTION, &new_provider(request), view);
+    fn output(_: Applied, request: &Self::Request, ctx: &RequestContext<'_>) -> Option<Self::Output> {
+        note(Self::ACTION, &new_provider(request), ctx);
         let open_id_connect_provider_arn = request.arn.as_ref().to_owned();
         Some(CreateOpenIDConnectProviderOutput { open_id_connect_provider_arn, tags: request.tags.clone() })
     }
 
-    fn refused_by_identity(why: IdentityRefusal, request: &Self::Request, _: &View<'_>) -> ApiError {
+    fn refused_by_identity(why: IdentityRefusal, request: &Self::Request, _: &RequestContext<'_>) -> ApiError {
         refusal(why, &request.entity)
     }
 }
 
 impl Read for GetOpenIDConnectProvider {
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
-        let OidcProvider { facts, review, created, .. } = provider(&request.entity, view)?.as_ref();
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
+        let OidcProvider { facts, review, created, .. } = provider(&request.entity, ctx)?.as_ref();
         let texts = |texts: &[Arc<str>]| texts.iter().map(|text| text.as_ref().to_owned()).collect();
         let text = |text: &Option<Arc<str>>| text.as_deref().map(str::to_owned);
         Ok(GetOpenIDConnectProviderOutput {
@@ -183,16 +183,16 @@ impl Read for GetOpenIDConnectProvider {
 }
 
 impl Read for ListOpenIDConnectProviders {
-    async fn act(_: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
-        let providers = view.state().oidc_providers(view.namespace.account);
+    async fn act(_: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
+        let providers = ctx.state().oidc_providers(ctx.namespace.account);
         let open_id_connect_provider_list = providers.map(|provider| provider.facts.arn.as_ref().to_owned()).collect();
         Ok(ListOpenIDConnectProvidersOutput { open_id_connect_provider_list })
     }
 }
 
 impl Read for ListOpenIDConnectProviderTags {
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
-        let known = provider(&request.entity, view)?;
-        tags::listed(Action::ListOpenIDConnectProviderTags, &known.facts.arn, &known.facts.tags, &request, view)
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
+        let known = provider(&request.entity, ctx)?;
+        tags::listed(Action::ListOpenIDConnectProviderTags, &known.facts.arn, &known.facts.tags, &request, ctx)
     }
 }

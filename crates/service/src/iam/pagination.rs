@@ -8,7 +8,7 @@ use key_service::SealedKind;
 use types::{ApiError, ErrorCode, limits};
 
 use super::validate::Page;
-use crate::pipeline::View;
+use crate::pipeline::RequestContext;
 use crate::pipeline::authorize::Action;
 
 /// The first byte of a marker's binding. Those of keys and of secrets are smaller numbers.
@@ -26,12 +26,12 @@ pub(super) struct Listing<'a> {
 /// # Errors
 /// Validation for a marker that was not made for this listing.
 pub(super) fn page<T>(
-    view: &View<'_>,
+    ctx: &RequestContext<'_>,
     listing: &Listing<'_>,
     page: &Page,
     entries: impl Iterator<Item = (String, T)>,
 ) -> Result<(Vec<T>, Option<String>), ApiError> {
-    page_from(view, listing, page, |_| entries)
+    page_from(ctx, listing, page, |_| entries)
 }
 
 /// One page of a listing that may be long, as [`page`] makes it. `entries` is given the last key of the page before,
@@ -40,12 +40,12 @@ pub(super) fn page<T>(
 /// # Errors
 /// Those of [`page`].
 pub(super) fn page_from<T, E: Iterator<Item = (String, T)>>(
-    view: &View<'_>,
+    ctx: &RequestContext<'_>,
     listing: &Listing<'_>,
     page: &Page,
     entries: impl FnOnce(Option<&str>) -> E,
 ) -> Result<(Vec<T>, Option<String>), ApiError> {
-    page_with_room(view, listing, page, |_| 0, entries)
+    page_with_room(ctx, listing, page, |_| 0, entries)
 }
 
 /// One page of a listing whose entries may be large, as [`page_from`] makes it. It ends before its entries, by `size`,
@@ -54,14 +54,14 @@ pub(super) fn page_from<T, E: Iterator<Item = (String, T)>>(
 /// # Errors
 /// Those of [`page`].
 pub(super) fn page_with_room<T, E: Iterator<Item = (String, T)>>(
-    view: &View<'_>,
+    ctx: &RequestContext<'_>,
     listing: &Listing<'_>,
     page: &Page,
     size: impl Fn(&T) -> usize,
     entries: impl FnOnce(Option<&str>) -> E,
 ) -> Result<(Vec<T>, Option<String>), ApiError> {
-    let bound_to = bound_to(view, listing);
-    let after = page.marker.as_ref().map(|marker| open(view, &bound_to, marker)).transpose()?;
+    let bound_to = bound_to(ctx, listing);
+    let after = page.marker.as_ref().map(|marker| open(ctx, &bound_to, marker)).transpose()?;
     // The entry before the page may be gone by now.
     let is_behind = |key: &String| after.as_ref().is_none_or(|after| key > after);
     let mut entries = entries(after.as_deref()).filter(|(key, _)| is_behind(key)).peekable();
@@ -74,22 +74,22 @@ pub(super) fn page_with_room<T, E: Iterator<Item = (String, T)>>(
         last = Some(key);
     }
     let last = last.filter(|_| entries.peek().is_some());
-    let seal = |key: String| view.barrier.seal(SealedKind::NextToken, &bound_to, key.as_bytes());
+    let seal = |key: String| ctx.barrier.seal(SealedKind::NextToken, &bound_to, key.as_bytes());
     Ok((listed, last.map(|key| URL_SAFE_NO_PAD.encode(seal(key)))))
 }
 
-fn open(view: &View<'_>, bound_to: &[u8], marker: &str) -> Result<String, ApiError> {
+fn open(ctx: &RequestContext<'_>, bound_to: &[u8], marker: &str) -> Result<String, ApiError> {
     let sealed = URL_SAFE_NO_PAD.decode(marker).ok();
-    let opened = sealed.and_then(|sealed| view.barrier.open(SealedKind::NextToken, bound_to, &sealed).ok());
+    let opened = sealed.and_then(|sealed| ctx.barrier.open(SealedKind::NextToken, bound_to, &sealed).ok());
     opened
         .and_then(|opened| String::from_utf8(opened.to_vec()).ok())
         .ok_or_else(|| ApiError::new(ErrorCode::Validation, "Invalid Marker."))
 }
 
 /// Unambiguous, and equal for equal listings of one caller. The size of the page is not in it.
-fn bound_to(view: &View<'_>, listing: &Listing<'_>) -> Vec<u8> {
-    let account = view.namespace.account.to_string();
-    let principal = view.principal.arn();
+fn bound_to(ctx: &RequestContext<'_>, listing: &Listing<'_>) -> Vec<u8> {
+    let account = ctx.namespace.account.to_string();
+    let principal = ctx.principal.arn();
     let mut bytes = vec![MARKER];
     for part in
         [account.as_str(), principal.as_str(), listing.action.name()].into_iter().chain(listing.of.iter().copied())

@@ -2,15 +2,15 @@
 
 use policy::{Malformed, Policy};
 
-use crate::pipeline::View;
+use crate::pipeline::RequestContext;
 
 /// Finds a user or a role of the account that a policy names and that is not there, with its place. `apply` refuses
 /// such a policy too, but does not say which principal it is.
-pub(crate) fn missing_principal(text: &str, policy: &Policy, view: &View<'_>) -> Option<Malformed> {
-    let account = view.namespace.account.to_string();
+pub(crate) fn missing_principal(text: &str, policy: &Policy, ctx: &RequestContext<'_>) -> Option<Malformed> {
+    let account = ctx.namespace.account.to_string();
     let named = policy.principals_to_resolve().into_iter();
     let mut own = named.filter(|arn| arn.split(':').nth(4) == Some(account.as_str()));
-    let missing = own.find(|arn| view.state().id_of_arn(arn).is_none())?;
+    let missing = own.find(|arn| ctx.state().id_of_arn(arn).is_none())?;
 
     let (before, _) = text.split_once(missing).unwrap_or_default();
     let start_of_line = before.rsplit('\n').next().unwrap_or_default();

@@ -12,12 +12,12 @@ changes! {
 
     /// Ends all sessions of a role that have begun.
     RevokeRoleSessions(RevokeRoleSessionsInput => IdentityRequest<()>) -> () = revoke_role_sessions,
-        change = |request, view| {
-            id_of(&request.entity, view).map(IdentityChange::RevokeSessions)
+        change = |request, ctx| {
+            id_of(&request.entity, ctx).map(IdentityChange::RevokeSessions)
         };
     /// Ends all sessions of a user that have begun; its access keys stay good.
     RevokeUserSessions(RevokeUserSessionsInput => IdentityRequest<()>) -> () = revoke_user_sessions,
-        change = |request, view| {
-            id_of(&request.entity, view).map(IdentityChange::RevokeSessions)
+        change = |request, ctx| {
+            id_of(&request.entity, ctx).map(IdentityChange::RevokeSessions)
         };
 }

@@ -19,7 +19,7 @@ use super::validate::{
 use super::{applied, change, describe, id_of, policy_ref, role};
 use crate::pipeline::authorize::{Action, Authorized, may_tag};
 use crate::pipeline::macros::{changes, use_case};
-use crate::pipeline::{Plan, Read, View, Write};
+use crate::pipeline::{Plan, Read, RequestContext, Write};
 
 use_case! {
     /// Makes a role.
@@ -39,14 +39,14 @@ changes! {
     type Change = IdentityChange;
 
     /// Deletes a role that has no belongings left, such as policies.
-    DeleteRole(DeleteRoleInput => IdentityRequest<()>) -> () = delete_role, change = |request, view| {
-        id_of(&request.entity, view).map(IdentityChange::DeleteRole)
+    DeleteRole(DeleteRoleInput => IdentityRequest<()>) -> () = delete_role, change = |request, ctx| {
+        id_of(&request.entity, ctx).map(IdentityChange::DeleteRole)
     };
     /// Changes who may use a role.
     UpdateAssumeRolePolicy(UpdateAssumeRolePolicyInput => IdentityRequest<Arc<str>>) -> () = update_assume_role_policy,
-        change = |request, view| {
-            let role = id_of(&request.entity, view)?;
-            check_trust_policy(request, &request.entity, view)?;
+        change = |request, ctx| {
+            let role = id_of(&request.entity, ctx)?;
+            check_trust_policy(request, &request.entity, ctx)?;
             Ok(IdentityChange::UpdateTrustPolicy { role, document: (**request).clone() })
         };
 }
@@ -54,27 +54,27 @@ changes! {
 /// Rejects a new trust policy that names a deleted user or role, or that admits any GitHub repository.
 ///
 /// The state machine does not repeat this check, so roles that are already stored keep working.
-fn check_trust_policy(trust: &str, role: &Entity, view: &View<'_>) -> Result<(), ApiError> {
+fn check_trust_policy(trust: &str, role: &Entity, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
     let malformed = |text: String| ApiError::new(ErrorCode::MalformedPolicyDocument, text);
     let policy = Policy::parse(trust, Kind::Trust).map_err(|error| malformed(error.to_string()))?;
-    if let Some(id) = view.state().gone_principal(&policy) {
+    if let Some(id) = ctx.state().gone_principal(&policy) {
         return Err(malformed(format!("Invalid principal in policy: \"AWS\":\"{id}\"")));
     }
     // The state machine enforces this quota too. Checking it first bounds the analysis below, which is quadratic.
     if trust.chars().filter(|c| !c.is_ascii_whitespace()).count() > limits::TRUST_POLICY_CHARS {
         return Err(refusal(IdentityRefusal::TrustPolicyTooLong, role));
     }
-    let providers = view.state().oidc_providers(view.namespace.account).map(|provider| &provider.facts);
+    let providers = ctx.state().oidc_providers(ctx.namespace.account).map(|provider| &provider.facts);
     let github = providers.filter(|facts| policy::is_github_issuer(facts.token_issuer()));
     let aliases: Vec<&str> = github.map(|facts| facts.issuer()).collect();
     policy.open_github_trust(&aliases).map_or(Ok(()), |reason| Err(malformed(reason)))
 }
 
 impl Write for CreateRole {
-    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
-        may_tag(view, Action::TagRole, &request.tags, &**request)?;
-        check_trust_policy(&request.trust, &request.entity, view)?;
-        let boundary = request.boundary.as_ref().map(|arn| policy_ref(view, arn)).transpose()?;
+    fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        may_tag(ctx, Action::TagRole, &request.tags, &**request)?;
+        check_trust_policy(&request.trust, &request.entity, ctx)?;
+        let boundary = request.boundary.as_ref().map(|arn| policy_ref(ctx, arn)).transpose()?;
         let new = NewRole {
             id: request.id,
             name: request.name.clone(),
@@ -85,15 +85,15 @@ impl Write for CreateRole {
             boundary,
             tags: request.tags.clone(),
         };
-        Ok(change(view, IdentityChange::CreateRole(new)))
+        Ok(change(ctx, IdentityChange::CreateRole(new)))
     }
 
-    fn output(done: Applied, request: &Self::Request, view: &View<'_>) -> Option<Self::Output> {
+    fn output(done: Applied, request: &Self::Request, ctx: &RequestContext<'_>) -> Option<Self::Output> {
         let role = RoleDescription {
             path: request.path.as_str().to_owned(),
             role_name: request.name.clone(),
             role_id: request.id,
-            arn: request.entity.future_arn(view.namespace.account)?,
+            arn: request.entity.future_arn(ctx.namespace.account)?,
             create_date: applied(&done)?.at,
             assume_role_policy_document: request.trust.clone(),
             description: request.description.clone(),
@@ -104,73 +104,73 @@ impl Write for CreateRole {
         Some(RoleOutput { role })
     }
 
-    fn refused_by_identity(why: IdentityRefusal, request: &Self::Request, _: &View<'_>) -> ApiError {
+    fn refused_by_identity(why: IdentityRefusal, request: &Self::Request, _: &RequestContext<'_>) -> ApiError {
         refusal(why, &request.entity)
     }
 }
 
-fn updated<T>(request: &IdentityRequest<ChangedRole>, view: &View<'_>) -> Result<Plan<T>, ApiError> {
-    let role = id_of(&request.entity, view)?;
+fn updated<T>(request: &IdentityRequest<ChangedRole>, ctx: &RequestContext<'_>) -> Result<Plan<T>, ApiError> {
+    let role = id_of(&request.entity, ctx)?;
     let (description, max_session_secs) = (request.description.clone(), request.max_session_secs);
-    Ok(change(view, IdentityChange::UpdateRole { role, description, max_session_secs }))
+    Ok(change(ctx, IdentityChange::UpdateRole { role, description, max_session_secs }))
 }
 
 impl Write for UpdateRole {
-    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
-        updated(request, view)
+    fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        updated(request, ctx)
     }
 
-    fn output(done: Applied, _: &Self::Request, _: &View<'_>) -> Option<Self::Output> {
+    fn output(done: Applied, _: &Self::Request, _: &RequestContext<'_>) -> Option<Self::Output> {
         applied(&done).map(|_| UpdateRoleOutput)
     }
 
-    fn refused_by_identity(why: IdentityRefusal, request: &Self::Request, _: &View<'_>) -> ApiError {
+    fn refused_by_identity(why: IdentityRefusal, request: &Self::Request, _: &RequestContext<'_>) -> ApiError {
         refusal(why, &request.entity)
     }
 }
 
 impl Write for UpdateRoleDescription {
-    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
-        updated(request, view)
+    fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        updated(request, ctx)
     }
 
     /// The view is that of the plan: `apply` refuses the change if the role has changed since.
-    fn output(done: Applied, request: &Self::Request, view: &View<'_>) -> Option<Self::Output> {
+    fn output(done: Applied, request: &Self::Request, ctx: &RequestContext<'_>) -> Option<Self::Output> {
         applied(&done)?;
-        let described = described(&request.entity, view).ok()?;
+        let described = described(&request.entity, ctx).ok()?;
         let description = request.description.clone().filter(|text| !text.is_empty());
         Some(RoleOutput { role: RoleDescription { description, ..described } })
     }
 
-    fn refused_by_identity(why: IdentityRefusal, request: &Self::Request, _: &View<'_>) -> ApiError {
+    fn refused_by_identity(why: IdentityRefusal, request: &Self::Request, _: &RequestContext<'_>) -> ApiError {
         refusal(why, &request.entity)
     }
 }
 
-fn described(entity: &Entity, view: &View<'_>) -> Result<RoleDescription, ApiError> {
+fn described(entity: &Entity, ctx: &RequestContext<'_>) -> Result<RoleDescription, ApiError> {
     let Entity::Role(name) = entity else { return Err(no_such("role", "")) };
-    role(view, name).map(|role| describe::role(role, view))
+    role(ctx, name).map(|role| describe::role(role, ctx))
 }
 
 impl Read for GetRole {
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
-        described(&request.entity, view).map(|role| GetRoleOutput { role })
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
+        described(&request.entity, ctx).map(|role| GetRoleOutput { role })
     }
 }
 
 impl Read for ListRoles {
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
         let listing = Listing { action: Action::ListRoles, of: &[&request.path_prefix] };
         // Trust policies may be long.
         let (roles, marker) = page_with_room(
-            view,
+            ctx,
             &listing,
             &request.page,
             |role| api::size(role),
             |after| {
-                let roles = view.state().roles(view.namespace.account, after);
+                let roles = ctx.state().roles(ctx.namespace.account, after);
                 let roles = roles.filter(|role| role.path.as_str().starts_with(&request.path_prefix));
-                roles.map(|role| (role.name.folded().as_ref().to_owned(), describe::listed_role(role, view)))
+                roles.map(|role| (role.name.folded().as_ref().to_owned(), describe::listed_role(role, ctx)))
             },
         )?;
         Ok(ListRolesOutput { roles, marker })

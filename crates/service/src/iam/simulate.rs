@@ -20,7 +20,7 @@ use super::validate::{
 };
 use crate::pipeline::authorize::{Action, Authorized};
 use crate::pipeline::macros::use_case;
-use crate::pipeline::{Read, View};
+use crate::pipeline::{Read, RequestContext};
 
 /// AWS's name for a policy that came with the request.
 const GIVEN: &str = "IAM Policy";
@@ -51,17 +51,17 @@ use_case! {
 }
 
 impl Read for GetContextKeysForCustomPolicy {
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
-        let given = read(&request.policies, Kind::Identity, view).await?;
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
+        let given = read(&request.policies, Kind::Identity, ctx).await?;
         Ok(context_keys(given.iter()))
     }
 }
 
 impl Read for GetContextKeysForPrincipalPolicy {
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
         let Entity::Source(arn) = &request.entity else { return Err(no_such_source("")) };
-        let sources = sources(source_of(arn, view)?, view.state());
-        let given = read(&request.policies, Kind::Identity, view).await?;
+        let sources = sources(source_of(arn, ctx)?, ctx.state());
+        let given = read(&request.policies, Kind::Identity, ctx).await?;
         Ok(context_keys(sources.iter().map(|(_, _, policy)| policy).chain(&given)))
     }
 }
@@ -74,23 +74,23 @@ fn context_keys<'p>(policies: impl Iterator<Item = &'p Arc<Policy>>) -> ContextK
 }
 
 impl Read for SimulateCustomPolicy {
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
         let caller = request.caller_arn.as_deref();
         let listing = Listing { action: Action::SimulateCustomPolicy, of: &[] };
-        simulate(&request, Vec::new(), None, caller, &listing, view).await
+        simulate(&request, Vec::new(), None, caller, &listing, ctx).await
     }
 }
 
 impl Read for SimulatePrincipalPolicy {
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
         let Entity::Source(arn) = &request.entity else { return Err(no_such_source("")) };
-        let id = source_of(arn, view)?;
-        let sources = sources(id, view.state());
-        let boundary = boundary(id, view.state());
+        let id = source_of(arn, ctx)?;
+        let sources = sources(id, ctx.state());
+        let boundary = boundary(id, ctx.state());
         // A group asks for nothing itself.
         let caller = request.caller_arn.as_deref().or(Some(arn.as_str()).filter(|_| id.kind() != IdentityKind::Group));
         let listing = Listing { action: Action::SimulatePrincipalPolicy, of: &[arn] };
-        simulate(&request, sources, boundary, caller, &listing, view).await
+        simulate(&request, sources, boundary, caller, &listing, ctx).await
     }
 }
 
@@ -98,13 +98,13 @@ impl Read for SimulatePrincipalPolicy {
 async fn read(
     texts: impl IntoIterator<Item = &String>,
     kind: Kind,
-    view: &View<'_>,
+    ctx: &RequestContext<'_>,
 ) -> Result<Vec<Arc<Policy>>, ApiError> {
     let mut policies = Vec::new();
     for text in texts {
         policies.push(Arc::new(read_simulated(text, kind)?));
-        view.work.steps.take(STEPS_PER_BYTE_READ * text.len() as u64);
-        view.work.pause().await?;
+        ctx.work.steps.take(STEPS_PER_BYTE_READ * text.len() as u64);
+        ctx.work.pause().await?;
     }
     Ok(policies)
 }
@@ -115,11 +115,11 @@ async fn simulate(
     boundary: Option<Named>,
     caller: Option<&str>,
     listing: &Listing<'_>,
-    view: &View<'_>,
+    ctx: &RequestContext<'_>,
 ) -> Result<SimulatePolicyOutput, ApiError> {
-    let given = read(&asked.policies, Kind::Identity, view).await?;
-    let given_boundary = read(&asked.boundary, Kind::Identity, view).await?;
-    let given_of_resource = read(&asked.resource_policy, Kind::Resource, view).await?;
+    let given = read(&asked.policies, Kind::Identity, ctx).await?;
+    let given_boundary = read(&asked.boundary, Kind::Identity, ctx).await?;
+    let given_of_resource = read(&asked.resource_policy, Kind::Resource, ctx).await?;
     let given = given.into_iter().enumerate();
     sources.extend(given.map(|(at, policy)| (format!("PolicyInputList.{}", at + 1), GIVEN, policy)));
     let boundary = match given_boundary.into_iter().next() {
@@ -143,7 +143,7 @@ async fn simulate(
         context: &context,
     };
     let all = || (0..actions.len() * resources.len()).map(|number| (format!("{number:010}"), number));
-    let (numbers, _) = page(view, listing, &asked.page, all())?;
+    let (numbers, _) = page(ctx, listing, &asked.page, all())?;
     let first = numbers.first().copied().unwrap_or_default();
     let results = policy::simulate_pairs(&simulation, first..first + numbers.len());
     let steps =
@@ -156,16 +156,16 @@ async fn simulate(
             break;
         }
         evaluation_results.push(described(&result));
-        view.work.steps.take(steps + size as u64);
-        view.work.pause().await?;
+        ctx.work.steps.take(steps + size as u64);
+        ctx.work.pause().await?;
         // Each may be about thousands of statements, and others wait for the thread.
         tokio::task::yield_now().await;
-        if Instant::now() > view.deadline {
+        if Instant::now() > ctx.deadline {
             return Err(ApiError::new(ErrorCode::ServiceUnavailable, TOO_LONG));
         }
     }
     let served = Page { limit: evaluation_results.len(), marker: asked.page.marker.clone() };
-    let (_, marker) = page(view, listing, &served, all())?;
+    let (_, marker) = page(ctx, listing, &served, all())?;
     Ok(SimulatePolicyOutput { evaluation_results, marker })
 }
 
@@ -184,8 +184,8 @@ fn source((id, kind, policy): &Named) -> Source<'_> {
 }
 
 /// The one whose policies are simulated.
-fn source_of(arn: &str, view: &View<'_>) -> Result<UniqueId, ApiError> {
-    let (account, state) = (view.namespace.account, view.state());
+fn source_of(arn: &str, ctx: &RequestContext<'_>) -> Result<UniqueId, ApiError> {
+    let (account, state) = (ctx.namespace.account, ctx.state());
     let group = || {
         let name = arn.rsplit('/').next()?;
         let group = state.group_named(account, &types::GroupName::parse(name).ok()?)?;

@@ -8,7 +8,7 @@ use super::validate::{AbsentAsked, Entity, IdentityRequest, on_absent};
 use super::{role, user};
 use crate::pipeline::audit::OpenRecord;
 use crate::pipeline::authorize::{Action, Decision, Target, authorize};
-use crate::pipeline::{DynRead, DynUseCase, View};
+use crate::pipeline::{DynRead, DynUseCase, RequestContext};
 
 /// A request for such a thing, and once it has passed the door, the answer.
 pub(crate) struct OnAbsent {
@@ -54,21 +54,21 @@ impl DynRead for OnAbsent {
 
     fn act<'a>(
         &'a mut self,
-        view: &'a View<'_>,
+        ctx: &'a RequestContext<'_>,
         trace: &'a mut Option<Decision>,
     ) -> BoxFuture<'a, Result<(), ApiError>> {
         Box::pin(async move {
             let request = self.request.as_ref().ok_or(ErrorCode::InternalService)?;
-            let request = authorize(view, self.action(), request, trace)?;
+            let request = authorize(ctx, self.action(), request, trace)?;
             match &request.entity {
-                Entity::User(name) => _ = user(view, name)?,
-                Entity::Role(name) => _ = role(view, name)?,
+                Entity::User(name) => _ = user(ctx, name)?,
+                Entity::Role(name) => _ = role(ctx, name)?,
                 _ => {}
             }
             match self.absent.answer {
                 NoneThere::List { .. } => Ok(()),
                 NoneThere::NoSuchEntity { text, .. } => {
-                    let name = request.name.clone().unwrap_or_else(|| subject(&request.entity, view));
+                    let name = request.name.clone().unwrap_or_else(|| subject(&request.entity, ctx));
                     Err(ApiError::new(ErrorCode::NoSuchEntity, text.replace("{}", &name)))
                 }
                 NoneThere::Unsupported(text) => Err(ApiError::new(ErrorCode::UnsupportedOperation, text)),
@@ -78,11 +78,11 @@ impl DynRead for OnAbsent {
 }
 
 /// The name of the subject that lacks the only thing of a kind.
-fn subject(entity: &Entity, view: &View<'_>) -> String {
-    match (entity, &view.principal) {
+fn subject(entity: &Entity, ctx: &RequestContext<'_>) -> String {
+    match (entity, &ctx.principal) {
         (Entity::User(name), _) => name.to_string(),
         (Entity::Caller, Principal::User(caller)) => caller.name.to_string(),
-        _ => view.namespace.account.to_string(),
+        _ => ctx.namespace.account.to_string(),
     }
 }
 

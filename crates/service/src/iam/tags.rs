@@ -17,7 +17,7 @@ use super::validate::{
 };
 use crate::pipeline::authorize::{Action, Authorized};
 use crate::pipeline::macros::{changes, use_case};
-use crate::pipeline::{Read, View};
+use crate::pipeline::{Read, RequestContext};
 
 use_case! {
     /// Lists the tags of a user.
@@ -45,24 +45,24 @@ changes! {
     UntagPolicy(UntagPolicyInput => IdentityRequest<Vec<Arc<str>>>) -> () = untag_policy, change = untag;
 }
 
-fn tag(request: &IdentityRequest<Vec<Tag>>, view: &View<'_>) -> Result<IdentityChange, ApiError> {
-    Ok(IdentityChange::Tag { of: id_of(&request.entity, view)?, tags: (**request).clone() })
+fn tag(request: &IdentityRequest<Vec<Tag>>, ctx: &RequestContext<'_>) -> Result<IdentityChange, ApiError> {
+    Ok(IdentityChange::Tag { of: id_of(&request.entity, ctx)?, tags: (**request).clone() })
 }
 
-fn untag(request: &IdentityRequest<Vec<Arc<str>>>, view: &View<'_>) -> Result<IdentityChange, ApiError> {
-    Ok(IdentityChange::Untag { of: id_of(&request.entity, view)?, keys: (**request).clone() })
+fn untag(request: &IdentityRequest<Vec<Arc<str>>>, ctx: &RequestContext<'_>) -> Result<IdentityChange, ApiError> {
+    Ok(IdentityChange::Untag { of: id_of(&request.entity, ctx)?, keys: (**request).clone() })
 }
 
-fn list(action: Action, request: &IdentityRequest<Page>, view: &View<'_>) -> Result<ListTagsOutput, ApiError> {
-    let id = id_of(&request.entity, view)?;
-    let state = view.state();
+fn list(action: Action, request: &IdentityRequest<Page>, ctx: &RequestContext<'_>) -> Result<ListTagsOutput, ApiError> {
+    let id = id_of(&request.entity, ctx)?;
+    let state = ctx.state();
     let tags = match id.kind() {
         IdentityKind::User => state.user(&id).map(|user| &user.tags),
         IdentityKind::Role => state.role(&id).map(|role| &role.tags),
         IdentityKind::Policy => state.managed_policy(&id).map(|policy| &policy.tags),
         IdentityKind::Group => None,
     };
-    listed(action, id.as_str(), tags.ok_or(ErrorCode::InternalService)?, request, view)
+    listed(action, id.as_str(), tags.ok_or(ErrorCode::InternalService)?, request, ctx)
 }
 
 /// A page of the tags of `of`.
@@ -71,20 +71,20 @@ pub(super) fn listed(
     of: &str,
     tags: &[Tag],
     asked: &Page,
-    view: &View<'_>,
+    ctx: &RequestContext<'_>,
 ) -> Result<ListTagsOutput, ApiError> {
     let mut tags: Vec<&Tag> = tags.iter().collect();
     tags.sort_unstable_by(|one, other| one.key.cmp(&other.key));
     let entries = tags.into_iter().map(|tag| (tag.key.as_ref().to_owned(), tag.clone()));
-    let (tags, marker) = page(view, &Listing { action, of: &[of] }, asked, entries)?;
+    let (tags, marker) = page(ctx, &Listing { action, of: &[of] }, asked, entries)?;
     Ok(ListTagsOutput { tags, marker })
 }
 
 macro_rules! list_tags {
     ($($list:ident),+) => {
         $(impl Read for $list {
-            async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
-                list(Action::$list, &request, view)
+            async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
+                list(Action::$list, &request, ctx)
             }
         })+
     };

@@ -8,7 +8,7 @@ use types::{AccountId, Principal, Tag};
 
 use super::policy_ref;
 use super::validate::{Entity, Facts, IdentityRequest};
-use crate::pipeline::View;
+use crate::pipeline::RequestContext;
 use crate::pipeline::authorize::object::Object;
 use crate::pipeline::authorize::{Conditions, Target};
 
@@ -17,33 +17,33 @@ impl<T: Facts> Target for IdentityRequest<T> {
         self.shown()
     }
 
-    fn object<'v>(&'v self, view: &'v View<'_>) -> Object<'v> {
-        object(&self.entity, view)
+    fn object<'v>(&'v self, ctx: &'v RequestContext<'_>) -> Object<'v> {
+        object(&self.entity, ctx)
     }
 
-    fn conditions<'v>(&'v self, keys: &mut Conditions<'_, 'v>, view: &'v View<'_>) {
+    fn conditions<'v>(&'v self, keys: &mut Conditions<'_, 'v>, ctx: &'v RequestContext<'_>) {
         keys.request_tags(self.tags());
         if !self.tag_keys().is_empty() {
             keys.set_many("aws:TagKeys", self.tag_keys().iter().map(|key| &**key));
         }
-        keys.set_some("iam:PolicyARN", self.policy_arn().map(|arn| spelt(arn, view)));
+        keys.set_some("iam:PolicyARN", self.policy_arn().map(|arn| spelt(arn, ctx)));
         match self.boundary() {
-            Some(boundary) => keys.set("iam:PermissionsBoundary", spelt(boundary, view)),
-            None => keys.set_some("iam:PermissionsBoundary", boundary_of(&self.entity, view)),
+            Some(boundary) => keys.set("iam:PermissionsBoundary", spelt(boundary, ctx)),
+            None => keys.set_some("iam:PermissionsBoundary", boundary_of(&self.entity, ctx)),
         }
     }
 }
 
 /// The ARN of a managed policy as it stands in the state, however the request spells it: names are found in every case.
 /// Of another account's nothing is known but what the request says.
-fn spelt<'v>(arn: &'v str, view: &View<'_>) -> Cow<'v, str> {
-    let known = policy_ref(view, arn).ok().and_then(|policy| view.state().policy_arn(policy));
+fn spelt<'v>(arn: &'v str, ctx: &RequestContext<'_>) -> Cow<'v, str> {
+    let known = policy_ref(ctx, arn).ok().and_then(|policy| ctx.state().policy_arn(policy));
     known.map_or(Cow::Borrowed(arn), |known| Cow::Owned(known.as_ref().to_owned()))
 }
 
 /// The ARN of the boundary that a user or a role has.
-fn boundary_of(entity: &Entity, view: &View<'_>) -> Option<String> {
-    let (state, account) = (view.state(), view.namespace.account);
+fn boundary_of(entity: &Entity, ctx: &RequestContext<'_>) -> Option<String> {
+    let (state, account) = (ctx.state(), ctx.namespace.account);
     let boundary = match entity {
         Entity::User(name) => state.user_named(account, name)?.boundary,
         Entity::Role(name) => state.role_named(account, name)?.boundary,
@@ -53,8 +53,8 @@ fn boundary_of(entity: &Entity, view: &View<'_>) -> Option<String> {
 }
 
 /// An identity that is not there goes by the ARN that it would have at the root of all paths.
-fn object<'v>(entity: &'v Entity, view: &'v View<'_>) -> Object<'v> {
-    let (state, account) = (view.state(), view.namespace.account);
+fn object<'v>(entity: &'v Entity, ctx: &'v RequestContext<'_>) -> Object<'v> {
+    let (state, account) = (ctx.state(), ctx.namespace.account);
     let user = |user: &'v state::User| named(user.arn(), &user.tags);
     match entity {
         Entity::User(name) => {
@@ -68,11 +68,11 @@ fn object<'v>(entity: &'v Entity, view: &'v View<'_>) -> Object<'v> {
             Some(group) => named(group.arn(), &[]),
             None => missing(account, "group", name),
         },
-        Entity::Policy(arn) => match policy_ref(view, arn) {
+        Entity::Policy(arn) => match policy_ref(ctx, arn) {
             Ok(state::PolicyRef::Customer(id)) => {
-                named(spelt(arn, view), state.managed_policy(&id).map_or(&[], |policy| &policy.tags))
+                named(spelt(arn, ctx), state.managed_policy(&id).map_or(&[], |policy| &policy.tags))
             }
-            Ok(state::PolicyRef::BuiltIn(_)) | Err(_) => named(spelt(arn, view), &[]),
+            Ok(state::PolicyRef::BuiltIn(_)) | Err(_) => named(spelt(arn, ctx), &[]),
         },
         Entity::Source(arn) | Entity::Absent(arn) => named(arn.as_str(), &[]),
         Entity::MfaDevice(arn) => {
@@ -83,7 +83,7 @@ fn object<'v>(entity: &'v Entity, view: &'v View<'_>) -> Object<'v> {
             let found = state.oidc_provider(arn).filter(|provider| provider.account == account);
             named(arn.as_str(), found.map_or(&[], |provider| &provider.facts.tags))
         }
-        Entity::Caller => match &view.principal {
+        Entity::Caller => match &ctx.principal {
             Principal::User(caller) => state.user(&caller.id).map_or(Object::Any, |found| user(found)),
             Principal::Root(_) | Principal::Session(_) | Principal::System => Object::Any,
         },

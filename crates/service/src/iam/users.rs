@@ -16,7 +16,7 @@ use super::validate::{
 use super::{applied, caller, change, describe, id_of, may_become, policy_ref, user};
 use crate::pipeline::authorize::{Action, Authorized, may_tag};
 use crate::pipeline::macros::{changes, use_case};
-use crate::pipeline::{Plan, Read, View, Write};
+use crate::pipeline::{Plan, Read, RequestContext, Write};
 
 use_case! {
     /// Makes a user.
@@ -31,35 +31,35 @@ changes! {
     type Change = IdentityChange;
 
     /// Gives a user another name or path.
-    UpdateUser(UpdateUserInput => IdentityRequest<RenamedUser>) -> () = update_user, change = |request, view| {
+    UpdateUser(UpdateUserInput => IdentityRequest<RenamedUser>) -> () = update_user, change = |request, ctx| {
         let Entity::User(name) = &request.entity else { return Err(no_such("user", "")) };
-        let user = user(view, name)?;
+        let user = user(ctx, name)?;
         let (name, path) = (request.name.clone(), request.path.clone());
         let future = Entity::NewUser(path.clone().unwrap_or_else(|| user.path.clone()), name.clone().unwrap_or_else(|| user.name.clone()));
-        may_become(view, Action::UpdateUser, &future, &user.tags)?;
+        may_become(ctx, Action::UpdateUser, &future, &user.tags)?;
         Ok(IdentityChange::UpdateUser { user: user.id, name, path })
     };
     /// Deletes a user that has no belongings left, such as access keys, policies and groups.
-    DeleteUser(DeleteUserInput => IdentityRequest<()>) -> () = delete_user, change = |request, view| {
-        id_of(&request.entity, view).map(IdentityChange::DeleteUser)
+    DeleteUser(DeleteUserInput => IdentityRequest<()>) -> () = delete_user, change = |request, ctx| {
+        id_of(&request.entity, ctx).map(IdentityChange::DeleteUser)
     };
 }
 
 impl Write for CreateUser {
-    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
-        may_tag(view, Action::TagUser, &request.tags, &**request)?;
-        let boundary = request.boundary.as_ref().map(|arn| policy_ref(view, arn)).transpose()?;
+    fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        may_tag(ctx, Action::TagUser, &request.tags, &**request)?;
+        let boundary = request.boundary.as_ref().map(|arn| policy_ref(ctx, arn)).transpose()?;
         let (id, name, path) = (request.id, request.name.clone(), request.path.clone());
         let new = NewUser { id, name, path, boundary, tags: request.tags.clone() };
-        Ok(change(view, IdentityChange::CreateUser(new)))
+        Ok(change(ctx, IdentityChange::CreateUser(new)))
     }
 
-    fn output(done: Applied, request: &Self::Request, view: &View<'_>) -> Option<Self::Output> {
+    fn output(done: Applied, request: &Self::Request, ctx: &RequestContext<'_>) -> Option<Self::Output> {
         let user = UserDescription {
             path: request.path.as_str().to_owned(),
             user_name: request.name.clone(),
             user_id: request.id,
-            arn: request.entity.future_arn(view.namespace.account)?,
+            arn: request.entity.future_arn(ctx.namespace.account)?,
             create_date: applied(&done)?.at,
             permissions_boundary: request.boundary.clone(),
             tags: request.tags.clone(),
@@ -67,18 +67,18 @@ impl Write for CreateUser {
         Some(CreateUserOutput { user })
     }
 
-    fn refused_by_identity(why: IdentityRefusal, request: &Self::Request, _: &View<'_>) -> ApiError {
+    fn refused_by_identity(why: IdentityRefusal, request: &Self::Request, _: &RequestContext<'_>) -> ApiError {
         refusal(why, &request.entity)
     }
 }
 
 impl Read for GetUser {
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
-        if let (Entity::Caller, Principal::Root(account)) = (&request.entity, &view.principal) {
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
+        if let (Entity::Caller, Principal::Root(account)) = (&request.entity, &ctx.principal) {
             let root = RootDescription {
                 user_id: account.to_string(),
-                arn: view.principal.arn(),
-                create_date: view
+                arn: ctx.principal.arn(),
+                create_date: ctx
                     .state()
                     .access_keys_of(&state::Owner::Root(*account))
                     .map(|key| key.created)
@@ -88,18 +88,18 @@ impl Read for GetUser {
             return Ok(GetUserOutput::Root(root));
         }
         let found = match &request.entity {
-            Entity::User(name) => user(view, name)?,
-            _ => caller(view)?,
+            Entity::User(name) => user(ctx, name)?,
+            _ => caller(ctx)?,
         };
-        Ok(GetUserOutput::User(describe::user(found, view)))
+        Ok(GetUserOutput::User(describe::user(found, ctx)))
     }
 }
 
 impl Read for ListUsers {
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
         let listing = Listing { action: Action::ListUsers, of: &[&request.path_prefix] };
-        let (users, marker) = page_from(view, &listing, &request.page, |after| {
-            let users = view.state().users(view.namespace.account, after);
+        let (users, marker) = page_from(ctx, &listing, &request.page, |after| {
+            let users = ctx.state().users(ctx.namespace.account, after);
             let users = users.filter(|user| user.path.as_str().starts_with(&request.path_prefix));
             users.map(|user| (user.name.folded().as_ref().to_owned(), user))
         })?;

@@ -13,7 +13,7 @@ use super::{arn_of_alias, refusal};
 use crate::pipeline::authorize::{Action, Authorized, KeyObject, Object, must_be_allowed};
 use crate::pipeline::macros::use_case;
 use crate::pipeline::resource_id::{DEFAULT_ALIAS, find, no_alias, of_alias, unnamed_default};
-use crate::pipeline::{Plan, Read, UseCase, View, Write};
+use crate::pipeline::{Plan, Read, RequestContext, UseCase, Write};
 
 use_case! {
     /// Gives a key a name that is free.
@@ -21,19 +21,19 @@ use_case! {
 }
 
 impl Write for CreateAlias {
-    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
-        let key = find(&request.key, view)?;
-        may_be_named(key, Self::ACTION, view)?;
-        let (namespace, name, key) = (view.namespace.clone(), request.name.clone(), key.id);
+    fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        let key = find(&request.key, ctx)?;
+        may_be_named(key, Self::ACTION, ctx)?;
+        let (namespace, name, key) = (ctx.namespace.clone(), request.name.clone(), key.id);
         Ok(Plan::Propose(Command::CreateAlias(state::CreateAlias { namespace, name, key })))
     }
 
-    fn output(applied: Applied, _: &Self::Request, _: &View<'_>) -> Option<Self::Output> {
+    fn output(applied: Applied, _: &Self::Request, _: &RequestContext<'_>) -> Option<Self::Output> {
         done(&applied)
     }
 
-    fn refused_by_key(what: KeyRefusal, request: &Self::Request, view: &View<'_>) -> ApiError {
-        refused(what, request, Self::ACTION, view)
+    fn refused_by_key(what: KeyRefusal, request: &Self::Request, ctx: &RequestContext<'_>) -> ApiError {
+        refused(what, request, Self::ACTION, ctx)
     }
 }
 
@@ -43,21 +43,21 @@ use_case! {
 }
 
 impl Write for UpdateAlias {
-    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
-        must_be_there(&request.name, Self::ACTION, view)?;
-        let key = find(&request.key, view)?;
-        may_be_named(key, Self::ACTION, view)?;
-        of_alias(&request.name, view).map_or(Ok(()), |before| may_be_named(before, Self::ACTION, view))?;
-        let (namespace, name, key) = (view.namespace.clone(), request.name.clone(), key.id);
+    fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        must_be_there(&request.name, Self::ACTION, ctx)?;
+        let key = find(&request.key, ctx)?;
+        may_be_named(key, Self::ACTION, ctx)?;
+        of_alias(&request.name, ctx).map_or(Ok(()), |before| may_be_named(before, Self::ACTION, ctx))?;
+        let (namespace, name, key) = (ctx.namespace.clone(), request.name.clone(), key.id);
         Ok(Plan::Propose(Command::UpdateAlias(state::UpdateAlias { namespace, name, key })))
     }
 
-    fn output(applied: Applied, _: &Self::Request, _: &View<'_>) -> Option<Self::Output> {
+    fn output(applied: Applied, _: &Self::Request, _: &RequestContext<'_>) -> Option<Self::Output> {
         done(&applied)
     }
 
-    fn refused_by_key(what: KeyRefusal, request: &Self::Request, view: &View<'_>) -> ApiError {
-        refused(what, request, Self::ACTION, view)
+    fn refused_by_key(what: KeyRefusal, request: &Self::Request, ctx: &RequestContext<'_>) -> ApiError {
+        refused(what, request, Self::ACTION, ctx)
     }
 }
 
@@ -67,20 +67,20 @@ use_case! {
 }
 
 impl Write for DeleteAlias {
-    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
-        must_be_there(&request.name, Self::ACTION, view)?;
-        of_alias(&request.name, view).map_or(Ok(()), |key| may_be_named(key, Self::ACTION, view))?;
-        let (namespace, name) = (view.namespace.clone(), request.name.clone());
+    fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        must_be_there(&request.name, Self::ACTION, ctx)?;
+        of_alias(&request.name, ctx).map_or(Ok(()), |key| may_be_named(key, Self::ACTION, ctx))?;
+        let (namespace, name) = (ctx.namespace.clone(), request.name.clone());
         Ok(Plan::Propose(Command::DeleteAlias(state::DeleteAlias { namespace, name })))
     }
 
-    fn output(applied: Applied, _: &Self::Request, _: &View<'_>) -> Option<Self::Output> {
+    fn output(applied: Applied, _: &Self::Request, _: &RequestContext<'_>) -> Option<Self::Output> {
         done(&applied)
     }
 
-    fn refused_by_key(what: KeyRefusal, _: &Self::Request, view: &View<'_>) -> ApiError {
+    fn refused_by_key(what: KeyRefusal, _: &Self::Request, ctx: &RequestContext<'_>) -> ApiError {
         // Of all refusals only the one of a reserved name is given here, which names no key.
-        refusal(what, KeyId::default(), Self::ACTION, view)
+        refusal(what, KeyId::default(), Self::ACTION, ctx)
     }
 }
 
@@ -89,10 +89,10 @@ impl Write for DeleteAlias {
 ///
 /// # Errors
 /// AccessDenied.
-fn may_be_named(key: &EncryptionKey, action: Action, view: &View<'_>) -> Result<(), ApiError> {
-    let object = KeyObject::found(key, view);
+fn may_be_named(key: &EncryptionKey, action: Action, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
+    let object = KeyObject::found(key, ctx);
     let arn = object.arn.clone();
-    must_be_allowed(view, action, &Object::Key(object), Some(&arn)).map(drop)
+    must_be_allowed(ctx, action, &Object::Key(object), Some(&arn)).map(drop)
 }
 
 use_case! {
@@ -101,15 +101,15 @@ use_case! {
 }
 
 impl Read for ListAliases {
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
-        let key = request.key.as_ref().map(|key| find(key, view)).transpose()?.map(|key| key.id);
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
+        let key = request.key.as_ref().map(|key| find(key, ctx)).transpose()?.map(|key| key.id);
         let of = [key.as_ref().map_or(&[][..], |key| &key.0[..])];
         let after = match &request.page.marker {
-            Some(marker) => Some(place(&pagination::open(view, Listing::Aliases, &of, marker)?)?),
+            Some(marker) => Some(place(&pagination::open(ctx, Listing::Aliases, &of, marker)?)?),
             None => None,
         };
-        let namespace = &view.namespace;
-        let state = view.state();
+        let namespace = &ctx.namespace;
+        let state = ctx.state();
         let aliases: Box<dyn Iterator<Item = _> + Send> = match &key {
             None => Box::new(state.aliases(namespace, after.as_ref())),
             Some(key) => {
@@ -124,13 +124,13 @@ impl Read for ListAliases {
             creation_date: alias.created,
             last_updated_date: alias.updated,
         });
-        let unnamed = unnamed_default(view)
+        let unnamed = unnamed_default(ctx)
             .filter(|default| key.is_none_or(|key| key == default.id))
             .filter(|_| after.as_ref().is_none_or(|after| after.as_str() < DEFAULT_ALIAS))
             .map(|key| default_entry(key, namespace));
         let (aliases, last) = page(merged(listed, unnamed), request.page.limit);
         Ok(ListAliasesOutput {
-            next_marker: last.map(|last| pagination::seal(view, Listing::Aliases, &of, last.alias_name.as_bytes())),
+            next_marker: last.map(|last| pagination::seal(ctx, Listing::Aliases, &of, last.alias_name.as_bytes())),
             aliases,
         })
     }
@@ -165,20 +165,20 @@ fn place(position: &[u8]) -> Result<AliasName, ApiError> {
 }
 
 /// Refuses an alias that does not exist. Aliases of the service exist, and cannot be changed.
-fn must_be_there(name: &AliasName, action: Action, view: &View<'_>) -> Result<(), ApiError> {
+fn must_be_there(name: &AliasName, action: Action, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
     if name.is_reserved() {
-        return Err(refusal(KeyRefusal::AliasReserved, KeyId::default(), action, view));
+        return Err(refusal(KeyRefusal::AliasReserved, KeyId::default(), action, ctx));
     }
-    let found = view.state().alias(&view.namespace, name);
-    found.map(drop).ok_or_else(|| no_alias(&view.namespace, name))
+    let found = ctx.state().alias(&ctx.namespace, name);
+    found.map(drop).ok_or_else(|| no_alias(&ctx.namespace, name))
 }
 
-fn refused(what: KeyRefusal, request: &AliasRequest, action: Action, view: &View<'_>) -> ApiError {
+fn refused(what: KeyRefusal, request: &AliasRequest, action: Action, ctx: &RequestContext<'_>) -> ApiError {
     if what == KeyRefusal::AliasExists {
-        let arn = arn_of_alias(&request.name, &view.namespace);
+        let arn = arn_of_alias(&request.name, &ctx.namespace);
         return ApiError::new(ErrorCode::AlreadyExists, format!("An alias with the name {arn} already exists"));
     }
-    super::refusal_of(what, &request.key, action, view)
+    super::refusal_of(what, &request.key, action, ctx)
 }
 
 fn done(applied: &Applied) -> Option<()> {

@@ -20,7 +20,7 @@ use super::{SYMMETRIC_DEFAULT, arn_of, material_id, must_be_usable, usable};
 use crate::pipeline::authorize::{Action, Authorized, authorize};
 use crate::pipeline::macros::use_case;
 use crate::pipeline::resource_id::{KeyTarget, find};
-use crate::pipeline::{Read, UseCase, View};
+use crate::pipeline::{Read, RequestContext, UseCase};
 
 const NO_KEY_HERE: &str = "The ciphertext refers to a customer master key that does not exist, does not exist in this \
                            region, or you are not allowed to access.";
@@ -32,13 +32,13 @@ use_case! {
 }
 
 impl Read for Encrypt {
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
-        let key = usable(&request.key, Self::ACTION, view)?;
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
+        let key = usable(&request.key, Self::ACTION, ctx)?;
         not_if_dry(request.dry_run)?;
-        let (_, material) = newest(key, view)?;
+        let (_, material) = newest(key, ctx)?;
         Ok(EncryptOutput {
             ciphertext_blob: encrypt(&material, &request.context.canonical, &request.plaintext)?,
-            key_id: arn_of(key.id, &view.namespace),
+            key_id: arn_of(key.id, &ctx.namespace),
             encryption_algorithm: SYMMETRIC_DEFAULT,
         })
     }
@@ -50,12 +50,12 @@ use_case! {
 }
 
 impl Read for Decrypt {
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
         let DecryptRequest { key, ciphertext, context, dry_run } = &*request;
-        let opened = decrypt(key.as_ref(), ciphertext, &context.canonical, Self::ACTION, view)?;
+        let opened = decrypt(key.as_ref(), ciphertext, &context.canonical, Self::ACTION, ctx)?;
         not_if_dry(*dry_run)?;
         Ok(DecryptOutput {
-            key_id: arn_of(opened.key.id, &view.namespace),
+            key_id: arn_of(opened.key.id, &ctx.namespace),
             plaintext: opened.plaintext,
             encryption_algorithm: SYMMETRIC_DEFAULT,
             key_material_id: material_id(opened.key.id, opened.material),
@@ -71,21 +71,21 @@ use_case! {
 }
 
 impl Read for ReEncrypt {
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
         // The two keys may be of two accounts.
-        let home = view.at_home();
+        let home = ctx.at_home();
         let from = home.abroad(Action::ReEncryptFrom, &Source(&request)).unwrap_or(home);
         authorize(&from, Action::ReEncryptFrom, &Source(&request), &mut None)?;
         let source = request.source.as_ref();
         let opened =
             decrypt(source, &request.ciphertext, &request.source_context.canonical, Action::ReEncryptFrom, &from)?;
-        let to = usable(&request.destination, Self::ACTION, view)?;
+        let to = usable(&request.destination, Self::ACTION, ctx)?;
         not_if_dry(request.dry_run)?;
-        let (number, material) = newest(to, view)?;
+        let (number, material) = newest(to, ctx)?;
         Ok(ReEncryptOutput {
             ciphertext_blob: encrypt(&material, &request.destination_context.canonical, &opened.plaintext)?,
             source_key_id: arn_of(opened.key.id, &from.namespace),
-            key_id: arn_of(to.id, &view.namespace),
+            key_id: arn_of(to.id, &ctx.namespace),
             source_encryption_algorithm: SYMMETRIC_DEFAULT,
             destination_encryption_algorithm: SYMMETRIC_DEFAULT,
             source_key_material_id: material_id(opened.key.id, opened.material),
@@ -100,12 +100,12 @@ use_case! {
 }
 
 impl Read for GenerateDataKey {
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
-        let made = data_key(&request, Self::ACTION, view)?;
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
+        let made = data_key(&request, Self::ACTION, ctx)?;
         Ok(GenerateDataKeyOutput {
             ciphertext_blob: made.ciphertext,
             plaintext: made.plaintext,
-            key_id: arn_of(made.key.id, &view.namespace),
+            key_id: arn_of(made.key.id, &ctx.namespace),
             key_material_id: material_id(made.key.id, made.material),
         })
     }
@@ -118,11 +118,11 @@ use_case! {
 }
 
 impl Read for GenerateDataKeyWithoutPlaintext {
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
-        let made = data_key(&request, Self::ACTION, view)?;
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
+        let made = data_key(&request, Self::ACTION, ctx)?;
         Ok(GenerateDataKeyWithoutPlaintextOutput {
             ciphertext_blob: made.ciphertext,
-            key_id: arn_of(made.key.id, &view.namespace),
+            key_id: arn_of(made.key.id, &ctx.namespace),
             key_material_id: material_id(made.key.id, made.material),
         })
     }
@@ -135,7 +135,7 @@ use_case! {
 }
 
 impl Read for GenerateRandom {
-    async fn act(request: Authorized<'_, Self::Request>, _: &View<'_>) -> Result<Self::Output, ApiError> {
+    async fn act(request: Authorized<'_, Self::Request>, _: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
         Ok(GenerateRandomOutput { plaintext: random_plaintext(request.bytes) })
     }
 }
@@ -158,19 +158,19 @@ fn decrypt<'a>(
     ciphertext: &[u8],
     context: &EncryptionContext,
     action: Action,
-    view: &'a View<'_>,
+    ctx: &'a RequestContext<'_>,
 ) -> Result<Decrypted<'a>, ApiError> {
-    let given = given.map(|given| find(given, view)).transpose()?;
+    let given = given.map(|given| find(given, ctx)).transpose()?;
     let header = BlobHeader::parse(ciphertext).map_err(|_| refused())?;
-    let named = view.state().encryption_key(&header.key);
+    let named = ctx.state().encryption_key(&header.key);
     // A data key that the service has wrapped under its own keys is no ciphertext of this API.
     let is_here = |key: &&Arc<EncryptionKey>| {
-        key.account == header.account && key.is_found_in(&view.namespace) && key.manager == KeyManager::Customer
+        key.account == header.account && key.is_found_in(&ctx.namespace) && key.manager == KeyManager::Customer
     };
     // A caller that owns the key in another region has perhaps asked in the wrong one. Other callers are told that
     // there is no key.
     let is_own =
-        |key: &&Arc<EncryptionKey>| key.account == header.account && Some(key.account) == view.principal.account();
+        |key: &&Arc<EncryptionKey>| key.account == header.account && Some(key.account) == ctx.principal.account();
     let elsewhere = || match named.filter(is_own) {
         Some(_) => ApiError::new(ErrorCode::AccessDenied, NO_KEY_HERE),
         None => refused(),
@@ -179,11 +179,11 @@ fn decrypt<'a>(
     if given.is_some_and(|given| given.id != key.id) {
         return Err(ApiError::new(ErrorCode::IncorrectKey, OTHER_KEY));
     }
-    must_be_usable(key, action, view)?;
+    must_be_usable(key, action, ctx)?;
     if key.material_numbered(header.material).is_none() {
         return Err(refused());
     }
-    let material = view.vault.material(key, header.material).ok_or(ErrorCode::KeyUnavailable)?;
+    let material = ctx.vault.material(key, header.material).ok_or(ErrorCode::KeyUnavailable)?;
     let plaintext = material.decrypt(context, ciphertext).map_err(|_| refused())?;
     Ok(Decrypted { key, material: header.material, plaintext })
 }
@@ -199,11 +199,11 @@ struct MadeDataKey<'a> {
 fn data_key<'a>(
     request: &GenerateDataKeyRequest,
     action: Action,
-    view: &'a View<'_>,
+    ctx: &'a RequestContext<'_>,
 ) -> Result<MadeDataKey<'a>, ApiError> {
-    let key = usable(&request.key, action, view)?;
+    let key = usable(&request.key, action, ctx)?;
     not_if_dry(request.dry_run)?;
-    let (number, material) = newest(key, view)?;
+    let (number, material) = newest(key, ctx)?;
     let plaintext = random_plaintext(request.bytes);
     let ciphertext = encrypt(&material, &request.context.canonical, &plaintext)?;
     Ok(MadeDataKey { key, material: number, plaintext, ciphertext })
@@ -214,8 +214,8 @@ fn encrypt(material: &KeyMaterial, context: &EncryptionContext, plaintext: &Plai
     material.encrypt(context, plaintext).map_err(|_| ErrorCode::InternalService.into())
 }
 
-fn newest(key: &EncryptionKey, view: &View<'_>) -> Result<(u32, Arc<KeyMaterial>), ApiError> {
-    view.vault.usable(key).ok_or(ErrorCode::KeyUnavailable.into())
+fn newest(key: &EncryptionKey, ctx: &RequestContext<'_>) -> Result<(u32, Arc<KeyMaterial>), ApiError> {
+    ctx.vault.usable(key).ok_or(ErrorCode::KeyUnavailable.into())
 }
 
 /// Ends a dry run that would have worked.

@@ -21,7 +21,7 @@ use super::{arn_of, change, refusal, refusal_of, usable};
 use crate::pipeline::authorize::Authorized;
 use crate::pipeline::macros::use_case;
 use crate::pipeline::resource_id::find;
-use crate::pipeline::{Plan, Read, UseCase, View, Write};
+use crate::pipeline::{Plan, Read, RequestContext, UseCase, Write};
 
 use_case! {
     /// Gives a principal a grant to use a key.
@@ -29,26 +29,26 @@ use_case! {
 }
 
 impl Write for CreateGrant {
-    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
-        let key = usable(&request.key, Self::ACTION, view)?;
+    fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        let key = usable(&request.key, Self::ACTION, ctx)?;
         let terms = &request.terms;
         [Some(&terms.grantee), terms.retiring.as_ref()]
             .into_iter()
             .flatten()
-            .try_for_each(|arn| must_be_there(arn, view))?;
+            .try_for_each(|arn| must_be_there(arn, ctx))?;
         not_if_dry(request.dry_run)?;
         let grant =
             NewGrant { id: GrantId(key_service::random()), terms: request.terms.clone(), keeps_principals: true };
         Ok(change(key, KeyChange::Grant(grant)))
     }
 
-    fn output(applied: Applied, _: &Self::Request, view: &View<'_>) -> Option<Self::Output> {
+    fn output(applied: Applied, _: &Self::Request, ctx: &RequestContext<'_>) -> Option<Self::Output> {
         let Applied::Granted { key, grant } = applied else { return None };
-        Some(CreateGrantOutput { grant_token: pagination::grant_token(view, key, grant), grant_id: grant.to_string() })
+        Some(CreateGrantOutput { grant_token: pagination::grant_token(ctx, key, grant), grant_id: grant.to_string() })
     }
 
-    fn refused_by_key(refusal: KeyRefusal, request: &Self::Request, view: &View<'_>) -> ApiError {
-        refusal_of(refusal, &request.key, Self::ACTION, view)
+    fn refused_by_key(refusal: KeyRefusal, request: &Self::Request, ctx: &RequestContext<'_>) -> ApiError {
+        refusal_of(refusal, &request.key, Self::ACTION, ctx)
     }
 }
 
@@ -58,11 +58,11 @@ use_case! {
 }
 
 impl Read for ListGrants {
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
-        let key = find(&request.key, view)?;
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
+        let key = find(&request.key, ctx)?;
         let only = request.grant.as_ref().map(|grant| grant.as_ref().map_err(ApiError::clone)).transpose()?;
         if let Some(id) = only {
-            view.state().grant(&key.id, id).ok_or_else(|| no_grant(id))?;
+            ctx.state().grant(&key.id, id).ok_or_else(|| no_grant(id))?;
         }
         let grantee = request.grantee.as_deref();
         let of = [
@@ -71,9 +71,9 @@ impl Read for ListGrants {
             grantee.unwrap_or_default().as_bytes(),
             &[u8::from(request.of_service)],
         ];
-        let open = |marker: &String| pagination::open_number(view, Listing::Grants, &of, marker);
+        let open = |marker: &String| pagination::open_number(ctx, Listing::Grants, &of, marker);
         let after = request.page.marker.as_ref().map(open).transpose()?;
-        let (state, is_behind) = (view.state(), |grant: &&Arc<Grant>| after.is_none_or(|after| grant.uid > after));
+        let (state, is_behind) = (ctx.state(), |grant: &&Arc<Grant>| after.is_none_or(|after| grant.uid > after));
         let grants: Box<dyn Iterator<Item = &Arc<Grant>> + Send> = match (only, grantee) {
             _ if request.of_service => Box::new(iter::empty()),
             (Some(id), grantee) => {
@@ -83,8 +83,8 @@ impl Read for ListGrants {
             (None, Some(grantee)) => Box::new(state.grants_of_grantee(&key.id, grantee, after)),
             (None, None) => Box::new(state.grants_of(&key.id, after)),
         };
-        let (grants, last) = described(page(grants, request.page.limit), view);
-        let next_marker = last.map(|grant| pagination::seal(view, Listing::Grants, &of, &grant.uid.to_le_bytes()));
+        let (grants, last) = described(page(grants, request.page.limit), ctx);
+        let next_marker = last.map(|grant| pagination::seal(ctx, Listing::Grants, &of, &grant.uid.to_le_bytes()));
         Ok(ListGrantsOutput { grants, next_marker })
     }
 }
@@ -93,9 +93,9 @@ impl Read for ListGrants {
 /// it early.
 fn described<'a>(
     (grants, last): (Vec<&'a Arc<Grant>>, Option<&'a Arc<Grant>>),
-    view: &View<'_>,
+    ctx: &RequestContext<'_>,
 ) -> (Vec<GrantListEntry>, Option<&'a Arc<Grant>>) {
-    let mut entries: Vec<_> = grants.iter().map(|grant| entry(grant, view)).collect();
+    let mut entries: Vec<_> = grants.iter().map(|grant| entry(grant, ctx)).collect();
     let fitting = api::fitting(&entries, limits::PAGE_BYTES);
     let last = if fitting < entries.len() { fitting.checked_sub(1).map(|last| grants[last]) } else { last };
     entries.truncate(fitting);
@@ -109,15 +109,15 @@ use_case! {
 }
 
 impl Read for ListRetirableGrants {
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
         let retiring = request.retiring.as_deref().unwrap_or_default();
         let of = [retiring.as_bytes()];
-        let open = |marker: &String| pagination::open_number(view, Listing::RetirableGrants, &of, marker);
+        let open = |marker: &String| pagination::open_number(ctx, Listing::RetirableGrants, &of, marker);
         let after = request.page.marker.as_ref().map(open).transpose()?;
-        let grants = view.state().retirable_grants(&view.namespace, retiring, after);
-        let (grants, last) = described(page(grants, request.page.limit), view);
+        let grants = ctx.state().retirable_grants(&ctx.namespace, retiring, after);
+        let (grants, last) = described(page(grants, request.page.limit), ctx);
         let next_marker =
-            last.map(|grant| pagination::seal(view, Listing::RetirableGrants, &of, &grant.uid.to_le_bytes()));
+            last.map(|grant| pagination::seal(ctx, Listing::RetirableGrants, &of, &grant.uid.to_le_bytes()));
         Ok(ListGrantsOutput { grants, next_marker })
     }
 }
@@ -128,20 +128,20 @@ use_case! {
 }
 
 impl Write for RevokeGrant {
-    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
-        let key = find(&request.key, view)?;
+    fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        let key = find(&request.key, ctx)?;
         let grant = *request.grant.as_ref().map_err(ApiError::clone)?;
-        view.state().grant(&key.id, &grant).ok_or_else(|| no_grant(grant))?;
+        ctx.state().grant(&key.id, &grant).ok_or_else(|| no_grant(grant))?;
         not_if_dry(request.dry_run)?;
         Ok(change(key, KeyChange::Revoke(grant)))
     }
 
-    fn output(applied: Applied, _: &Self::Request, _: &View<'_>) -> Option<Self::Output> {
+    fn output(applied: Applied, _: &Self::Request, _: &RequestContext<'_>) -> Option<Self::Output> {
         matches!(applied, Applied::KeyChanged { .. }).then_some(())
     }
 
-    fn refused_by_key(refusal: KeyRefusal, request: &Self::Request, view: &View<'_>) -> ApiError {
-        refusal_of(refusal, &request.key, Self::ACTION, view)
+    fn refused_by_key(refusal: KeyRefusal, request: &Self::Request, ctx: &RequestContext<'_>) -> ApiError {
+        refusal_of(refusal, &request.key, Self::ACTION, ctx)
     }
 }
 
@@ -151,39 +151,39 @@ use_case! {
 }
 
 impl Write for RetireGrant {
-    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
-        let (key, grant) = retired(request, view)?;
+    fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        let (key, grant) = retired(request, ctx)?;
         not_if_dry(request.dry_run)?;
-        let key = view.state().encryption_key(&key).ok_or_else(|| no_grant(grant))?;
+        let key = ctx.state().encryption_key(&key).ok_or_else(|| no_grant(grant))?;
         Ok(change(key, KeyChange::Retire(grant)))
     }
 
-    fn output(applied: Applied, _: &Self::Request, _: &View<'_>) -> Option<Self::Output> {
+    fn output(applied: Applied, _: &Self::Request, _: &RequestContext<'_>) -> Option<Self::Output> {
         matches!(applied, Applied::KeyChanged { .. }).then_some(())
     }
 
-    fn refused_by_key(what: KeyRefusal, request: &Self::Request, view: &View<'_>) -> ApiError {
-        match retired(request, view) {
-            Ok((key, _)) => refusal(what, key, Self::ACTION, view),
+    fn refused_by_key(what: KeyRefusal, request: &Self::Request, ctx: &RequestContext<'_>) -> ApiError {
+        match retired(request, ctx) {
+            Ok((key, _)) => refusal(what, key, Self::ACTION, ctx),
             Err(error) => error,
         }
     }
 }
 
 /// The grant that a request to retire one names, if it is there.
-fn retired(request: &RetireGrantRequest, view: &View<'_>) -> Result<(KeyId, GrantId), ApiError> {
+fn retired(request: &RetireGrantRequest, ctx: &RequestContext<'_>) -> Result<(KeyId, GrantId), ApiError> {
     let (key, grant) = match &request.grant {
-        RetiredGrant::Token(token) => pagination::grant_of_token(view, token).ok_or_else(no_such_token)?,
-        RetiredGrant::Named { key, grant } => (find(key, view)?.id, *grant.as_ref().map_err(ApiError::clone)?),
+        RetiredGrant::Token(token) => pagination::grant_of_token(ctx, token).ok_or_else(no_such_token)?,
+        RetiredGrant::Named { key, grant } => (find(key, ctx)?.id, *grant.as_ref().map_err(ApiError::clone)?),
     };
-    view.state().grant(&key, &grant).ok_or_else(|| no_grant(grant))?;
+    ctx.state().grant(&key, &grant).ok_or_else(|| no_grant(grant))?;
     Ok((key, grant))
 }
 
 /// The grant that a request to retire names, for the decision on that request.
-pub(crate) fn retired_grant<'a>(request: &RetireGrantRequest, view: &'a View<'_>) -> Option<&'a Arc<Grant>> {
-    let (key, grant) = retired(request, view).ok()?;
-    view.state().grant(&key, &grant)
+pub(crate) fn retired_grant<'a>(request: &RetireGrantRequest, ctx: &'a RequestContext<'_>) -> Option<&'a Arc<Grant>> {
+    let (key, grant) = retired(request, ctx).ok()?;
+    ctx.state().grant(&key, &grant)
 }
 
 /// Refuses a user or a role of the caller's account that is not there: a grant would be of no use to it, nor to one
@@ -191,11 +191,11 @@ pub(crate) fn retired_grant<'a>(request: &RetireGrantRequest, view: &'a View<'_>
 ///
 /// # Errors
 /// InvalidArn, which AWS answers until it knows of a principal that is new.
-fn must_be_there(principal: &str, view: &View<'_>) -> Result<(), ApiError> {
+fn must_be_there(principal: &str, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
     let mut parts = principal.splitn(6, ':').skip(4);
     let (account, name) = (parts.next().and_then(|account| account.parse().ok()), parts.next().unwrap_or_default());
     let is_identity = ["user/", "role/", "assumed-role/"].iter().any(|kind| name.starts_with(kind));
-    if !is_identity || account != view.principal.account() || view.state().id_of_arn(principal).is_some() {
+    if !is_identity || account != ctx.principal.account() || ctx.state().id_of_arn(principal).is_some() {
         return Ok(());
     }
     Err(ApiError::new(ErrorCode::InvalidArn, format!("ARN does not refer to a valid principal: {principal}")))
@@ -206,9 +206,9 @@ fn not_if_dry(dry_run: bool) -> Result<(), ApiError> {
     if dry_run { Err(ErrorCode::DryRunOperation.into()) } else { Ok(()) }
 }
 
-fn entry(grant: &Grant, view: &View<'_>) -> GrantListEntry {
-    let (terms, namespace) = (&grant.terms, &view.namespace);
-    let principal = |arn: &Arc<str>| view.state().shown_principal(grant, arn).to_owned();
+fn entry(grant: &Grant, ctx: &RequestContext<'_>) -> GrantListEntry {
+    let (terms, namespace) = (&grant.terms, &ctx.namespace);
+    let principal = |arn: &Arc<str>| ctx.state().shown_principal(grant, arn).to_owned();
     let issuer = grant.issuer.account().unwrap_or(namespace.account);
     let texts = |pairs: &BTreeMap<Arc<str>, Arc<str>>| {
         pairs.iter().map(|(key, value)| (key.as_ref().to_owned(), value.as_ref().to_owned())).collect()

@@ -19,7 +19,7 @@ use crate::pipeline::authorize::{Action, Authorized, may_tag};
 use crate::pipeline::macros::{changes, use_case};
 use crate::pipeline::request_id::new_uuid;
 use crate::pipeline::resource_id::find;
-use crate::pipeline::{Plan, Read, UseCase, View, Write};
+use crate::pipeline::{Plan, Read, RequestContext, UseCase, Write};
 
 const PENDING_DELETION: &str = "PendingDeletion";
 
@@ -31,26 +31,26 @@ use_case! {
 impl Write for CreateKey {
     const ANSWERS_FROM_STATE: bool = true;
 
-    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
+    fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
         let key = KeyId(new_uuid());
-        may_tag(view, Action::TagKey, &request.tags, &NewKey { request, id: key })?;
+        may_tag(ctx, Action::TagKey, &request.tags, &NewKey { request, id: key })?;
         let policy = match &request.policy {
             Some(read) => {
-                policies::must_be_there(&read.policy, view)?;
+                policies::must_be_there(&read.policy, ctx)?;
                 if !request.bypass_lockout_check {
-                    lockout::must_not_lock_out(&read.policy, &arn_of(key, &view.namespace), &view.principal)?;
+                    lockout::must_not_lock_out(&read.policy, &arn_of(key, &ctx.namespace), &ctx.principal)?;
                 }
-                if let Some(missing) = missing_principal(&read.text, &read.policy, view) {
+                if let Some(missing) = missing_principal(&read.text, &read.policy, ctx) {
                     return Err(shape::malformed(&missing));
                 }
                 read.text.clone()
             }
-            None => policies::default_policy(view.namespace.account).into(),
+            None => policies::default_policy(ctx.namespace.account).into(),
         };
         Ok(Plan::Propose(Command::CreateKey(state::CreateKey {
-            namespace: view.namespace.clone(),
+            namespace: ctx.namespace.clone(),
             key,
-            material: KeyMaterial::generate(view.namespace.account, key, 1).seal(view.barrier).into(),
+            material: KeyMaterial::generate(ctx.namespace.account, key, 1).seal(ctx.barrier).into(),
             manager: KeyManager::Customer,
             alias: None,
             description: request.description.clone(),
@@ -60,15 +60,15 @@ impl Write for CreateKey {
         })))
     }
 
-    fn output(applied: Applied, _: &Self::Request, view: &View<'_>) -> Option<Self::Output> {
+    fn output(applied: Applied, _: &Self::Request, ctx: &RequestContext<'_>) -> Option<Self::Output> {
         let Applied::KeyChanged { key } = applied else { return None };
-        let key = view.state().encryption_key(&key)?;
-        Some(CreateKeyOutput { key_metadata: metadata(key, &view.namespace) })
+        let key = ctx.state().encryption_key(&key)?;
+        Some(CreateKeyOutput { key_metadata: metadata(key, &ctx.namespace) })
     }
 
-    fn refused_by_key(what: KeyRefusal, _: &Self::Request, view: &View<'_>) -> ApiError {
+    fn refused_by_key(what: KeyRefusal, _: &Self::Request, ctx: &RequestContext<'_>) -> ApiError {
         // None of the refusals of a new key names it.
-        refusal(what, KeyId::default(), Self::ACTION, view)
+        refusal(what, KeyId::default(), Self::ACTION, ctx)
     }
 }
 
@@ -80,9 +80,9 @@ use_case! {
 }
 
 impl Read for DescribeKey {
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
-        let key = find(&request.key, view)?;
-        Ok(DescribeKeyOutput { key_metadata: metadata(key, &view.namespace) })
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
+        let key = find(&request.key, ctx)?;
+        Ok(DescribeKeyOutput { key_metadata: metadata(key, &ctx.namespace) })
     }
 }
 
@@ -105,23 +105,23 @@ use_case! {
 }
 
 impl Write for ScheduleKeyDeletion {
-    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
-        let key = find(&request.key, view)?;
+    fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        let key = find(&request.key, ctx)?;
         Ok(change(key, KeyChange::ScheduleDeletion { window_days: request.window_days }))
     }
 
-    fn output(applied: Applied, request: &Self::Request, view: &View<'_>) -> Option<Self::Output> {
+    fn output(applied: Applied, request: &Self::Request, ctx: &RequestContext<'_>) -> Option<Self::Output> {
         let Applied::KeyDeletionScheduled { key, deletion_date } = applied else { return None };
         Some(ScheduleKeyDeletionOutput {
-            key_id: arn_of(key, &view.namespace),
+            key_id: arn_of(key, &ctx.namespace),
             deletion_date,
             key_state: PENDING_DELETION,
             pending_window_in_days: u16::try_from(request.window_days).ok()?,
         })
     }
 
-    fn refused_by_key(refusal: KeyRefusal, request: &Self::Request, view: &View<'_>) -> ApiError {
-        refusal_of(refusal, &request.key, Self::ACTION, view)
+    fn refused_by_key(refusal: KeyRefusal, request: &Self::Request, ctx: &RequestContext<'_>) -> ApiError {
+        refusal_of(refusal, &request.key, Self::ACTION, ctx)
     }
 }
 
@@ -131,17 +131,17 @@ use_case! {
 }
 
 impl Write for CancelKeyDeletion {
-    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
-        Ok(change(find(&request.key, view)?, KeyChange::CancelDeletion))
+    fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        Ok(change(find(&request.key, ctx)?, KeyChange::CancelDeletion))
     }
 
-    fn output(applied: Applied, _: &Self::Request, view: &View<'_>) -> Option<Self::Output> {
+    fn output(applied: Applied, _: &Self::Request, ctx: &RequestContext<'_>) -> Option<Self::Output> {
         let Applied::KeyChanged { key } = applied else { return None };
-        Some(CancelKeyDeletionOutput { key_id: arn_of(key, &view.namespace) })
+        Some(CancelKeyDeletionOutput { key_id: arn_of(key, &ctx.namespace) })
     }
 
-    fn refused_by_key(refusal: KeyRefusal, request: &Self::Request, view: &View<'_>) -> ApiError {
-        refusal_of(refusal, &request.key, Self::ACTION, view)
+    fn refused_by_key(refusal: KeyRefusal, request: &Self::Request, ctx: &RequestContext<'_>) -> ApiError {
+        refusal_of(refusal, &request.key, Self::ACTION, ctx)
     }
 }
 

@@ -16,7 +16,7 @@ use super::{arn_of, material_id};
 use crate::pipeline::authorize::Authorized;
 use crate::pipeline::macros::use_case;
 use crate::pipeline::resource_id::find;
-use crate::pipeline::{Read, View};
+use crate::pipeline::{Read, RequestContext};
 
 /// A page of what is listed, and the last entry of it if there are more behind.
 pub(super) fn page<T: Clone>(entries: impl Iterator<Item = T>, limit: usize) -> (Vec<T>, Option<T>) {
@@ -32,23 +32,23 @@ use_case! {
 }
 
 impl Read for ListKeys {
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
         let of = [&[u8::from(request.own)][..]];
         let after = match &request.page.marker {
             Some(marker) => {
-                let position = pagination::open(view, Listing::Keys, &of, marker)?;
+                let position = pagination::open(ctx, Listing::Keys, &of, marker)?;
                 Some(KeyId(position[..].try_into().map_err(|_| pagination::invalid())?))
             }
             None => None,
         };
         // Nothing is shared with an account by others.
-        let keys = view.state().keys_in(&view.namespace, after.as_ref()).filter(|_| request.own);
+        let keys = ctx.state().keys_in(&ctx.namespace, after.as_ref()).filter(|_| request.own);
         let (keys, last) = page(keys, request.page.limit);
         let entry =
-            |key: &EncryptionKey| KeyListEntry { key_id: key.id.to_string(), key_arn: arn_of(key.id, &view.namespace) };
+            |key: &EncryptionKey| KeyListEntry { key_id: key.id.to_string(), key_arn: arn_of(key.id, &ctx.namespace) };
         Ok(ListKeysOutput {
             keys: keys.into_iter().map(|key| entry(key)).collect(),
-            next_marker: last.map(|key| pagination::seal(view, Listing::Keys, &of, &key.id.0)),
+            next_marker: last.map(|key| pagination::seal(ctx, Listing::Keys, &of, &key.id.0)),
         })
     }
 }
@@ -59,8 +59,8 @@ use_case! {
 }
 
 impl Read for ListKeyPolicies {
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
-        find(&request.key, view)?;
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
+        find(&request.key, ctx)?;
         if request.page.marker.is_some() {
             // No listing is longer than a page, so no marker was ever given.
             return Err(pagination::invalid());
@@ -76,10 +76,10 @@ use_case! {
 }
 
 impl Read for ListKeyRotations {
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
-        let key = find(&request.key, view)?;
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
+        let key = find(&request.key, ctx)?;
         let of = [&key.id.0[..], &[u8::from(request.all_material)]];
-        let open = |marker: &String| pagination::open_number(view, Listing::Rotations, &of, marker);
+        let open = |marker: &String| pagination::open_number(ctx, Listing::Rotations, &of, marker);
         let after = request.page.marker.as_ref().map(open).transpose()?;
         let materials =
             (1..=key.newest_material()).filter(|number| after.is_none_or(|after| u64::from(*number) > after));
@@ -87,8 +87,8 @@ impl Read for ListKeyRotations {
         let is_listed = |number: &u32| request.all_material || first_rotated.is_some_and(|first| *number >= first);
         let (numbers, last) = page(materials.filter(is_listed), request.page.limit);
         let next_marker =
-            last.map(|number| pagination::seal(view, Listing::Rotations, &of, &u64::from(number).to_le_bytes()));
-        let entry = |number| rotation(key, number, &view.namespace);
+            last.map(|number| pagination::seal(ctx, Listing::Rotations, &of, &u64::from(number).to_le_bytes()));
+        let entry = |number| rotation(key, number, &ctx.namespace);
         Ok(ListKeyRotationsOutput { rotations: numbers.into_iter().map(entry).collect(), next_marker })
     }
 }
@@ -115,12 +115,12 @@ use_case! {
 }
 
 impl Read for ListResourceTags {
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
-        let key = find(&request.key, view)?;
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
+        let key = find(&request.key, ctx)?;
         let of = [&key.id.0[..]];
         // The tags are in the order of their keys. So a page can begin after a tag that is gone.
         let after = match &request.page.marker {
-            Some(marker) => Some(pagination::open(view, Listing::Tags, &of, marker)?),
+            Some(marker) => Some(pagination::open(ctx, Listing::Tags, &of, marker)?),
             None => None,
         };
         let mut tags: Vec<_> = key.tags.iter().collect();
@@ -128,7 +128,7 @@ impl Read for ListResourceTags {
         let behind = |tag: &&types::Tag| after.as_ref().is_none_or(|after| tag.key.as_bytes() > &after[..]);
         let (tags, last) = page(tags.into_iter().filter(behind), request.page.limit);
         Ok(ListResourceTagsOutput {
-            next_marker: last.map(|tag| pagination::seal(view, Listing::Tags, &of, tag.key.as_bytes())),
+            next_marker: last.map(|tag| pagination::seal(ctx, Listing::Tags, &of, tag.key.as_bytes())),
             tags: tags.into_iter().cloned().collect(),
         })
     }

@@ -20,7 +20,7 @@ use state::{
 use types::{KeyId, Principal, ProposalId, Timestamp, limits};
 
 use super::rotation::new_material;
-use crate::pipeline::Door;
+use crate::pipeline::Pipeline;
 use crate::pipeline::replicated::Replicated;
 use crate::pipeline::vault::{Unopened, Vault, Wrapped};
 use crate::secrets::{DateOrders, missing_wraps};
@@ -47,18 +47,18 @@ pub(crate) enum Turn {
 }
 
 /// Works until the service is gone, whenever this node leads.
-pub(crate) async fn run(door: Weak<Door<Replica>>) {
-    tokio::join!(lead(door.clone()), forget(door));
+pub(crate) async fn run(pipeline: Weak<Pipeline<Replica>>) {
+    tokio::join!(lead(pipeline.clone()), forget(pipeline));
 }
 
-async fn lead(door: Weak<Door<Replica>>) {
+async fn lead(pipeline: Weak<Pipeline<Replica>>) {
     let mut pause = LOOK_EVERY;
     let mut work = Work::default();
     loop {
         tokio::time::sleep(pause).await;
-        let Some(door) = door.upgrade() else { return };
-        let leads = door.replicated.status().leader == Some(door.replicated.id());
-        let turn = if leads { work.turn(&door).await } else { work.rest() };
+        let Some(pipeline) = pipeline.upgrade() else { return };
+        let leads = pipeline.replicated.status().leader == Some(pipeline.replicated.id());
+        let turn = if leads { work.turn(&pipeline).await } else { work.rest() };
         pause = pause_after(turn, pause);
     }
 }
@@ -73,17 +73,17 @@ fn pause_after(turn: Turn, before: Duration) -> Duration {
 
 /// Drops opened material, and secrets of access keys, when a change of keys has been applied, and again after the time
 /// of a request: one that goes on upon an older state may have opened it once more.
-async fn forget(door: Weak<Door<Replica>>) {
-    let Some(mut changes) = door.upgrade().map(|door| door.replicated.access_changes()) else { return };
+async fn forget(pipeline: Weak<Pipeline<Replica>>) {
+    let Some(mut changes) = pipeline.upgrade().map(|pipeline| pipeline.replicated.access_changes()) else { return };
     loop {
         let published = match tokio::time::timeout(limits::REQUEST_DEADLINE, changes.next()).await {
             Ok(Some(published)) => published,
             Ok(None) => return,
             Err(_) => changes.current(),
         };
-        let Some(door) = door.upgrade() else { return };
-        door.forget_unusable(&published.state);
-        door.extension::<DateOrders>().forget_unused();
+        let Some(pipeline) = pipeline.upgrade() else { return };
+        pipeline.forget_unusable(&published.state);
+        pipeline.extension::<DateOrders>().forget_unused();
     }
 }
 
@@ -104,23 +104,24 @@ impl Work {
 
     /// Takes one step, if one is due. The step is planned off the runtime's threads, since it opens and wraps hundreds
     /// of keys.
-    async fn turn(&mut self, door: &Arc<Door<Replica>>) -> Turn {
-        let published = door.replicated.local_state();
-        let (first, planner, planned_on) = (self.next_replica, door.clone(), published.clone());
+    async fn turn(&mut self, pipeline: &Arc<Pipeline<Replica>>) -> Turn {
+        let published = pipeline.replicated.local_state();
+        let (first, planner, planned_on) = (self.next_replica, pipeline.clone(), published.clone());
         let plan = move || plan(&planned_on.state, planner.clock.now(), planner.vault(), planner.barrier(), first);
         let Ok(planned) = tasks::blocking(plan).await else { return Turn::Failed };
-        self.take(planned, &published, door.as_ref()).await
+        self.take(planned, &published, pipeline.as_ref()).await
     }
 
     /// Takes a turn as [`Self::turn`] does, and plans it on the calling thread.
     #[cfg(test)]
-    pub(crate) async fn turn_here<R: Replicated>(&mut self, door: &Door<R>) -> Turn {
-        let published = door.replicated.local_state();
-        let planned = plan(&published.state, door.clock.now(), door.vault(), door.barrier(), self.next_replica);
-        self.take(planned, &published, door).await
+    pub(crate) async fn turn_here<R: Replicated>(&mut self, pipeline: &Pipeline<R>) -> Turn {
+        let published = pipeline.replicated.local_state();
+        let planned =
+            plan(&published.state, pipeline.clock.now(), pipeline.vault(), pipeline.barrier(), self.next_replica);
+        self.take(planned, &published, pipeline).await
     }
 
-    async fn take<R: Replicated>(&mut self, planned: Planned, published: &Published, door: &Door<R>) -> Turn {
+    async fn take<R: Replicated>(&mut self, planned: Planned, published: &Published, pipeline: &Pipeline<R>) -> Turn {
         self.next_replica = planned.next_replica;
         let Some(command) = planned.command else { return Turn::Nothing };
         let kind = command.kind();
@@ -138,10 +139,10 @@ impl Work {
             decided_at: published.applied_index,
             command,
         };
-        match door.replicated.propose(proposal, Instant::now() + limits::REQUEST_DEADLINE).await {
+        match pipeline.replicated.propose(proposal, Instant::now() + limits::REQUEST_DEADLINE).await {
             Ok(receipt) if receipt.outcome.is_ok() => {
-                rewraps.iter().for_each(|key| self.note(key, &door.replicated.local_state().state));
-                rotated.iter().for_each(|key| door.recording.key("RotateKey", key));
+                rewraps.iter().for_each(|key| self.note(key, &pipeline.replicated.local_state().state));
+                rotated.iter().for_each(|key| pipeline.recording.key("RotateKey", key));
                 Turn::Step
             }
             Ok(_) => Turn::Failed,

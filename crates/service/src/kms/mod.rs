@@ -27,7 +27,7 @@ use types::{AliasName, ApiError, ErrorCode, KeyId, Namespace};
 
 use crate::pipeline::authorize::Action;
 use crate::pipeline::resource_id::{KeyTarget, alias_arn, find, key_arn};
-use crate::pipeline::{Change, Plan, View};
+use crate::pipeline::{Change, Plan, RequestContext};
 use targets::NamesKey;
 
 pub(crate) use aliases::{CreateAlias, DeleteAlias, ListAliases, UpdateAlias};
@@ -50,34 +50,38 @@ const SYMMETRIC_DEFAULT: &str = "SYMMETRIC_DEFAULT";
 ///
 /// # Errors
 /// NotFound, Disabled, KmsInvalidState; AccessDenied for the service's own, which are used through it alone.
-fn usable<'a>(target: &KeyTarget, action: Action, view: &'a View<'_>) -> Result<&'a Arc<EncryptionKey>, ApiError> {
-    let key = find(target, view)?;
-    must_be_usable(key, action, view)?;
+fn usable<'a>(
+    target: &KeyTarget,
+    action: Action,
+    ctx: &'a RequestContext<'_>,
+) -> Result<&'a Arc<EncryptionKey>, ApiError> {
+    let key = find(target, ctx)?;
+    must_be_usable(key, action, ctx)?;
     Ok(key)
 }
 
 /// As [`usable`], for a key that was found otherwise.
-fn must_be_usable(key: &EncryptionKey, action: Action, view: &View<'_>) -> Result<(), ApiError> {
+fn must_be_usable(key: &EncryptionKey, action: Action, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
     if key.manager == KeyManager::Service {
-        return Err(of_the_service(key.id, action, view));
+        return Err(of_the_service(key.id, action, ctx));
     }
     match key.state {
         KeyState::Enabled => Ok(()),
-        KeyState::Disabled => Err(refusal(KeyRefusal::Disabled, key.id, action, view)),
-        KeyState::PendingDeletion { .. } => Err(refusal(KeyRefusal::PendingDeletion, key.id, action, view)),
+        KeyState::Disabled => Err(refusal(KeyRefusal::Disabled, key.id, action, ctx)),
+        KeyState::PendingDeletion { .. } => Err(refusal(KeyRefusal::PendingDeletion, key.id, action, ctx)),
     }
 }
 
 /// The refusal of a change of a key, in AWS's words.
-fn refusal(refusal: KeyRefusal, key: KeyId, action: Action, view: &View<'_>) -> ApiError {
-    let arn = key_arn(&view.namespace, key);
+fn refusal(refusal: KeyRefusal, key: KeyId, action: Action, ctx: &RequestContext<'_>) -> ApiError {
+    let arn = key_arn(&ctx.namespace, key);
     match refusal {
         KeyRefusal::Disabled => ApiError::new(ErrorCode::Disabled, format!("{arn} is disabled.")),
         KeyRefusal::PendingDeletion => ApiError::new(ErrorCode::KmsInvalidState, format!("{arn} is pending deletion.")),
         KeyRefusal::NotPendingDeletion => {
             ApiError::new(ErrorCode::KmsInvalidState, format!("{arn} is not pending deletion."))
         }
-        KeyRefusal::OfTheService => of_the_service(key, action, view),
+        KeyRefusal::OfTheService => of_the_service(key, action, ctx),
         KeyRefusal::AliasExists => ApiError::new(ErrorCode::AlreadyExists, "An alias with that name already exists"),
         KeyRefusal::AliasReserved => {
             ApiError::new(ErrorCode::InvalidAliasName, "Names that begin with alias/aws/ are reserved for AWS use.")
@@ -94,9 +98,9 @@ fn refusal(refusal: KeyRefusal, key: KeyId, action: Action, view: &View<'_>) -> 
 }
 
 /// The error for a refused change of the key that a request names.
-fn refusal_of(what: KeyRefusal, target: &KeyTarget, action: Action, view: &View<'_>) -> ApiError {
-    match find(target, view) {
-        Ok(key) => refusal(what, key.id, action, view),
+fn refusal_of(what: KeyRefusal, target: &KeyTarget, action: Action, ctx: &RequestContext<'_>) -> ApiError {
+    match find(target, ctx) {
+        Ok(key) => refusal(what, key.id, action, ctx),
         Err(error) => error,
     }
 }
@@ -106,8 +110,8 @@ fn limit(message: &'static str) -> ApiError {
 }
 
 /// No caller changes the service's own keys. They are used through the service alone.
-fn of_the_service(key: KeyId, action: Action, view: &View<'_>) -> ApiError {
-    let (principal, arn) = (&view.principal, key_arn(&view.namespace, key));
+fn of_the_service(key: KeyId, action: Action, ctx: &RequestContext<'_>) -> ApiError {
+    let (principal, arn) = (&ctx.principal, key_arn(&ctx.namespace, key));
     let action = action.name();
     let message = format!(
         "User: {principal} is not authorized to perform: {action} on resource: {arn} because no resource-based policy \
@@ -142,15 +146,15 @@ fn change<T>(key: &EncryptionKey, change: KeyChange) -> Plan<T> {
 }
 
 impl<R: NamesKey> Change<R> for KeyChange {
-    fn plan<T: Default>(self, request: &R, view: &View<'_>) -> Result<Plan<T>, ApiError> {
-        Ok(change(find(request.key(), view)?, self))
+    fn plan<T: Default>(self, request: &R, ctx: &RequestContext<'_>) -> Result<Plan<T>, ApiError> {
+        Ok(change(find(request.key(), ctx)?, self))
     }
 
     fn matches(applied: &Applied) -> bool {
         matches!(applied, Applied::KeyChanged { .. })
     }
 
-    fn key_error(refusal: KeyRefusal, action: Action, request: &R, view: &View<'_>) -> ApiError {
-        refusal_of(refusal, request.key(), action, view)
+    fn key_error(refusal: KeyRefusal, action: Action, request: &R, ctx: &RequestContext<'_>) -> ApiError {
+        refusal_of(refusal, request.key(), action, ctx)
     }
 }

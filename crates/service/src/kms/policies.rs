@@ -11,7 +11,7 @@ use crate::iam::principals::missing_principal;
 use crate::pipeline::authorize::Authorized;
 use crate::pipeline::macros::use_case;
 use crate::pipeline::resource_id::find;
-use crate::pipeline::{Plan, Read, UseCase, View, Write};
+use crate::pipeline::{Plan, Read, RequestContext, UseCase, Write};
 
 /// The name of every policy of a key.
 pub(super) const DEFAULT_NAME: &str = "default";
@@ -22,25 +22,25 @@ use_case! {
 }
 
 impl Write for PutKeyPolicy {
-    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
-        let key = find(&request.key, view)?;
+    fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        let key = find(&request.key, ctx)?;
         let read = request.policy.as_ref().map_err(ApiError::clone)?;
-        must_be_there(&read.policy, view)?;
+        must_be_there(&read.policy, ctx)?;
         if !request.bypass_lockout_check {
-            lockout::must_not_lock_out(&read.policy, &arn_of(key.id, &view.namespace), &view.principal)?;
+            lockout::must_not_lock_out(&read.policy, &arn_of(key.id, &ctx.namespace), &ctx.principal)?;
         }
-        if let Some(missing) = missing_principal(&read.text, &read.policy, view) {
+        if let Some(missing) = missing_principal(&read.text, &read.policy, ctx) {
             return Err(shape::malformed(&missing));
         }
         Ok(change(key, KeyChange::Policy(read.text.clone())))
     }
 
-    fn output(applied: state::Applied, _: &Self::Request, _: &View<'_>) -> Option<Self::Output> {
+    fn output(applied: state::Applied, _: &Self::Request, _: &RequestContext<'_>) -> Option<Self::Output> {
         matches!(applied, state::Applied::KeyChanged { .. }).then_some(())
     }
 
-    fn refused_by_key(refusal: state::KeyRefusal, request: &Self::Request, view: &View<'_>) -> ApiError {
-        refusal_of(refusal, &request.key, Self::ACTION, view)
+    fn refused_by_key(refusal: state::KeyRefusal, request: &Self::Request, ctx: &RequestContext<'_>) -> ApiError {
+        refusal_of(refusal, &request.key, Self::ACTION, ctx)
     }
 }
 
@@ -48,8 +48,8 @@ impl Write for PutKeyPolicy {
 ///
 /// # Errors
 /// MalformedPolicyDocument.
-pub(super) fn must_be_there(policy: &Policy, view: &View<'_>) -> Result<(), ApiError> {
-    let Some(id) = view.state().gone_principal(policy) else { return Ok(()) };
+pub(super) fn must_be_there(policy: &Policy, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
+    let Some(id) = ctx.state().gone_principal(policy) else { return Ok(()) };
     let text = format!("Policy contains a statement with one or more invalid principals. What is wrong: {id} is gone.");
     Err(ApiError::new(ErrorCode::MalformedPolicyDocument, text))
 }
@@ -60,14 +60,14 @@ use_case! {
 }
 
 impl Read for GetKeyPolicy {
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
-        let key = find(&request.key, view)?;
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
+        let key = find(&request.key, ctx)?;
         if !request.is_default {
             return Err(ApiError::new(ErrorCode::NotFound, "No such policy exists"));
         }
         let policy = match &key.policy {
-            Some(policy) => view.state().shown(key.account, policy).as_ref().to_owned(),
-            None => policy_of_the_service(&view.namespace),
+            Some(policy) => ctx.state().shown(key.account, policy).as_ref().to_owned(),
+            None => policy_of_the_service(&ctx.namespace),
         };
         Ok(GetKeyPolicyOutput { policy, policy_name: DEFAULT_NAME })
     }

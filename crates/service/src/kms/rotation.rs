@@ -13,15 +13,15 @@ use super::{arn_of, change, refusal_of, usable};
 use crate::pipeline::authorize::Authorized;
 use crate::pipeline::macros::{changes, use_case};
 use crate::pipeline::resource_id::find;
-use crate::pipeline::{Plan, Read, UseCase, View, Write};
+use crate::pipeline::{Plan, Read, RequestContext, UseCase, Write};
 
 changes! {
     type Change = KeyChange;
 
     /// Switches the rotation of a key on. Without a period the key keeps the one that it has.
     EnableKeyRotation(EnableKeyRotationInput => EnableKeyRotationRequest) -> () = shape::enable_key_rotation,
-        change = |request, view| {
-            let known = find(&request.key, view)?.rotation.map(|rotation| rotation.period_days);
+        change = |request, ctx| {
+            let known = find(&request.key, ctx)?.rotation.map(|rotation| rotation.period_days);
             Ok(KeyChange::Rotation(request.period_days.or(known).or(Some(limits::DEFAULT_KEY_ROTATION_DAYS))))
         };
     /// Has a key rotate by itself no more.
@@ -36,13 +36,13 @@ use_case! {
 }
 
 impl Read for GetKeyRotationStatus {
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
-        let key = find(&request.key, view)?;
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
+        let key = find(&request.key, ctx)?;
         let is_going = matches!(key.state, KeyState::PendingDeletion { .. });
         let rotation = key.rotation.filter(|_| !is_going);
         Ok(GetKeyRotationStatusOutput {
             key_rotation_enabled: rotation.is_some(),
-            key_id: arn_of(key.id, &view.namespace),
+            key_id: arn_of(key.id, &ctx.namespace),
             rotation_period_in_days: rotation.and_then(|rotation| u16::try_from(rotation.period_days).ok()),
             next_rotation_date: rotation.map(|rotation| rotation.next()),
             on_demand_rotation_start_date: None,
@@ -56,18 +56,18 @@ use_case! {
 }
 
 impl Write for RotateKeyOnDemand {
-    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
-        let key = usable(&request.key, Self::ACTION, view)?;
-        Ok(change(key, KeyChange::Rotate(new_material(key, RotationKind::OnDemand, view.barrier))))
+    fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        let key = usable(&request.key, Self::ACTION, ctx)?;
+        Ok(change(key, KeyChange::Rotate(new_material(key, RotationKind::OnDemand, ctx.barrier))))
     }
 
-    fn output(applied: Applied, _: &Self::Request, view: &View<'_>) -> Option<Self::Output> {
+    fn output(applied: Applied, _: &Self::Request, ctx: &RequestContext<'_>) -> Option<Self::Output> {
         let Applied::KeyRotated { key, .. } = applied else { return None };
-        Some(RotateKeyOnDemandOutput { key_id: arn_of(key, &view.namespace) })
+        Some(RotateKeyOnDemandOutput { key_id: arn_of(key, &ctx.namespace) })
     }
 
-    fn refused_by_key(refusal: KeyRefusal, request: &Self::Request, view: &View<'_>) -> ApiError {
-        refusal_of(refusal, &request.key, Self::ACTION, view)
+    fn refused_by_key(refusal: KeyRefusal, request: &Self::Request, ctx: &RequestContext<'_>) -> ApiError {
+        refusal_of(refusal, &request.key, Self::ACTION, ctx)
     }
 }
 

@@ -17,7 +17,7 @@ use super::validate::{
     ListRetirableGrantsRequest, PutKeyPolicyRequest, ReEncryptRequest, RetireGrantRequest, RetiredGrant,
     RevokeGrantRequest, ScheduleKeyDeletionRequest, TagKeyRequest, UntagKeyRequest, UpdateKeyDescriptionRequest,
 };
-use crate::pipeline::View;
+use crate::pipeline::RequestContext;
 use crate::pipeline::authorize::object::{KeyObject, Object};
 use crate::pipeline::authorize::{Conditions, Target};
 use crate::pipeline::macros::no_resource;
@@ -42,15 +42,15 @@ macro_rules! on_their_key {
                 Some(&self.key.given)
             }
 
-            fn object<'v>(&'v self, view: &'v View<'_>) -> Object<'v> {
-                Object::Key(KeyObject::of(&self.key, view))
+            fn object<'v>(&'v self, ctx: &'v RequestContext<'_>) -> Object<'v> {
+                Object::Key(KeyObject::of(&self.key, ctx))
             }
 
             fn owner(&self) -> Option<AccountId> {
                 Some(self.key.account)
             }
 
-            $(fn conditions<'v>(&'v self, $keys: &mut Conditions<'_, 'v>, _: &'v View<'_>) {
+            $(fn conditions<'v>(&'v self, $keys: &mut Conditions<'_, 'v>, _: &'v RequestContext<'_>) {
                 let $given = self;
                 $conditions
             })?
@@ -90,15 +90,15 @@ impl Target for CreateGrantRequest {
         Some(&self.key.given)
     }
 
-    fn object<'v>(&'v self, view: &'v View<'_>) -> Object<'v> {
-        Object::Key(KeyObject { granting: Some(&self.terms), ..KeyObject::of(&self.key, view) })
+    fn object<'v>(&'v self, ctx: &'v RequestContext<'_>) -> Object<'v> {
+        Object::Key(KeyObject { granting: Some(&self.terms), ..KeyObject::of(&self.key, ctx) })
     }
 
     fn owner(&self) -> Option<AccountId> {
         Some(self.key.account)
     }
 
-    fn conditions<'v>(&'v self, keys: &mut Conditions<'_, 'v>, _: &'v View<'_>) {
+    fn conditions<'v>(&'v self, keys: &mut Conditions<'_, 'v>, _: &'v RequestContext<'_>) {
         let terms = &self.terms;
         keys.flag("kms:GrantIsForAWSResource", false);
         keys.set_many("kms:GrantOperations", terms.operations.iter().map(|operation| operation.name()));
@@ -121,8 +121,8 @@ macro_rules! with_their_key {
                 Some(&self.key.given)
             }
 
-            fn object<'v>(&'v self, view: &'v View<'_>) -> Object<'v> {
-                Object::Key(KeyObject::of(&self.key, view).with_context(&self.context.pairs))
+            fn object<'v>(&'v self, ctx: &'v RequestContext<'_>) -> Object<'v> {
+                Object::Key(KeyObject::of(&self.key, ctx).with_context(&self.context.pairs))
             }
 
             fn owner(&self) -> Option<AccountId> {
@@ -140,8 +140,8 @@ impl Target for DecryptRequest {
         self.key.as_ref().map(|key| key.given.as_str())
     }
 
-    fn object<'v>(&'v self, view: &'v View<'_>) -> Object<'v> {
-        of_ciphertext(&self.ciphertext, self.key.as_ref(), &self.context.pairs, view)
+    fn object<'v>(&'v self, ctx: &'v RequestContext<'_>) -> Object<'v> {
+        of_ciphertext(&self.ciphertext, self.key.as_ref(), &self.context.pairs, ctx)
     }
 
     fn owner(&self) -> Option<AccountId> {
@@ -155,8 +155,8 @@ impl Target for ReEncryptRequest {
     }
 
     /// Of ReEncryptTo; that of ReEncryptFrom is found with the key of the ciphertext.
-    fn object<'v>(&'v self, view: &'v View<'_>) -> Object<'v> {
-        Object::Key(KeyObject::of(&self.destination, view).with_context(&self.destination_context.pairs))
+    fn object<'v>(&'v self, ctx: &'v RequestContext<'_>) -> Object<'v> {
+        Object::Key(KeyObject::of(&self.destination, ctx).with_context(&self.destination_context.pairs))
     }
 
     fn owner(&self) -> Option<AccountId> {
@@ -172,8 +172,8 @@ impl Target for Source<'_> {
         self.0.source.as_ref().map(|key| key.given.as_str())
     }
 
-    fn object<'v>(&'v self, view: &'v View<'_>) -> Object<'v> {
-        of_ciphertext(&self.0.ciphertext, self.0.source.as_ref(), &self.0.source_context.pairs, view)
+    fn object<'v>(&'v self, ctx: &'v RequestContext<'_>) -> Object<'v> {
+        of_ciphertext(&self.0.ciphertext, self.0.source.as_ref(), &self.0.source_context.pairs, ctx)
     }
 
     fn owner(&self) -> Option<AccountId> {
@@ -191,13 +191,13 @@ fn of_ciphertext<'v>(
     ciphertext: &[u8],
     given: Option<&'v KeyTarget>,
     context: &'v BTreeMap<String, String>,
-    view: &'v View<'_>,
+    ctx: &'v RequestContext<'_>,
 ) -> Object<'v> {
-    let named = BlobHeader::parse(ciphertext).ok().and_then(|header| view.state().encryption_key(&header.key));
-    let here = named.filter(|key| key.is_found_in(&view.namespace));
+    let named = BlobHeader::parse(ciphertext).ok().and_then(|header| ctx.state().encryption_key(&header.key));
+    let here = named.filter(|key| key.is_found_in(&ctx.namespace));
     match (here, given) {
-        (Some(key), _) => Object::Key(KeyObject::found(key, view).with_context(context)),
-        (None, Some(given)) => Object::Key(KeyObject::of(given, view).with_context(context)),
+        (Some(key), _) => Object::Key(KeyObject::found(key, ctx).with_context(context)),
+        (None, Some(given)) => Object::Key(KeyObject::of(given, ctx).with_context(context)),
         (None, None) => Object::Nothing,
     }
 }
@@ -210,13 +210,13 @@ impl Target for RetireGrantRequest {
         }
     }
 
-    fn object<'v>(&'v self, view: &'v View<'_>) -> Object<'v> {
+    fn object<'v>(&'v self, ctx: &'v RequestContext<'_>) -> Object<'v> {
         let named = match &self.grant {
             RetiredGrant::Token(_) => None,
-            RetiredGrant::Named { key, .. } => Some(KeyObject::of(key, view)),
+            RetiredGrant::Named { key, .. } => Some(KeyObject::of(key, ctx)),
         };
-        let found = retired_grant(self, view).and_then(|grant| {
-            Some(KeyObject { retired: Some(grant), ..KeyObject::found(view.state().encryption_key(&grant.key)?, view) })
+        let found = retired_grant(self, ctx).and_then(|grant| {
+            Some(KeyObject { retired: Some(grant), ..KeyObject::found(ctx.state().encryption_key(&grant.key)?, ctx) })
         });
         found.or(named).map_or(Object::Nothing, Object::Key)
     }
@@ -235,8 +235,8 @@ impl Target for AliasRequest {
     }
 
     /// The alias. The key that it is to name is decided on beside it.
-    fn object<'v>(&'v self, view: &'v View<'_>) -> Object<'v> {
-        Object::Named { arn: Cow::Owned(alias_arn(&view.namespace, &self.name)), tags: &[] }
+    fn object<'v>(&'v self, ctx: &'v RequestContext<'_>) -> Object<'v> {
+        Object::Named { arn: Cow::Owned(alias_arn(&ctx.namespace, &self.name)), tags: &[] }
     }
 }
 
@@ -245,8 +245,8 @@ impl Target for DeleteAliasRequest {
         Some(self.name.as_str())
     }
 
-    fn object<'v>(&'v self, view: &'v View<'_>) -> Object<'v> {
-        Object::Named { arn: Cow::Owned(alias_arn(&view.namespace, &self.name)), tags: &[] }
+    fn object<'v>(&'v self, ctx: &'v RequestContext<'_>) -> Object<'v> {
+        Object::Named { arn: Cow::Owned(alias_arn(&ctx.namespace, &self.name)), tags: &[] }
     }
 }
 
@@ -255,11 +255,11 @@ impl Target for CreateKeyRequest {
         None
     }
 
-    fn object<'v>(&'v self, _: &'v View<'_>) -> Object<'v> {
+    fn object<'v>(&'v self, _: &'v RequestContext<'_>) -> Object<'v> {
         Object::Any
     }
 
-    fn conditions<'v>(&'v self, keys: &mut Conditions<'_, 'v>, _: &'v View<'_>) {
+    fn conditions<'v>(&'v self, keys: &mut Conditions<'_, 'v>, _: &'v RequestContext<'_>) {
         keys.request_tags(&self.tags);
         keys.set("kms:KeySpec", "SYMMETRIC_DEFAULT");
         keys.set("kms:KeyUsage", "ENCRYPT_DECRYPT");
@@ -281,12 +281,12 @@ impl Target for NewKey<'_> {
         None
     }
 
-    fn object<'v>(&'v self, view: &'v View<'_>) -> Object<'v> {
-        Object::Named { arn: Cow::Owned(key_arn(&view.namespace, self.id)), tags: &[] }
+    fn object<'v>(&'v self, ctx: &'v RequestContext<'_>) -> Object<'v> {
+        Object::Named { arn: Cow::Owned(key_arn(&ctx.namespace, self.id)), tags: &[] }
     }
 
-    fn conditions<'v>(&'v self, keys: &mut Conditions<'_, 'v>, view: &'v View<'_>) {
-        self.request.conditions(keys, view);
+    fn conditions<'v>(&'v self, keys: &mut Conditions<'_, 'v>, ctx: &'v RequestContext<'_>) {
+        self.request.conditions(keys, ctx);
     }
 }
 

@@ -47,7 +47,7 @@ impl<U: Read<Input: RequestInput>> Handler for ReadHandler<U> {
     }
 
     fn run<'a>(&'a mut self, service: &'a Service, caller: &'a Caller) -> ResponseFuture<'a, ()> {
-        Box::pin(service.door.run_read(caller, &mut self.0))
+        Box::pin(service.pipeline.run_read(caller, &mut self.0))
     }
 }
 
@@ -71,7 +71,7 @@ impl<U: Write<Input: RequestInput>> Handler for WriteHandler<U> {
     }
 
     fn run<'a>(&'a mut self, service: &'a Service, caller: &'a Caller) -> ResponseFuture<'a, ()> {
-        Box::pin(service.door.run_write(caller, &mut self.0))
+        Box::pin(service.pipeline.run_write(caller, &mut self.0))
     }
 }
 
@@ -126,6 +126,6 @@ impl Handler for OnAbsent {
     }
 
     fn run<'a>(&'a mut self, service: &'a Service, caller: &'a Caller) -> ResponseFuture<'a, ()> {
-        Box::pin(service.door.run_read(caller, self))
+        Box::pin(service.pipeline.run_read(caller, self))
     }
 }

@@ -75,11 +75,11 @@ pub trait UseCases: Clone + Send + Sync + 'static {
 
 impl UseCases for Service {
     fn regions(&self) -> &[Region] {
-        &self.door.regions
+        &self.pipeline.regions
     }
 
     fn now(&self) -> Timestamp {
-        self.door.clock.now()
+        self.pipeline.clock.now()
     }
 
     fn intake(&self) -> &Intake {
@@ -87,16 +87,16 @@ impl UseCases for Service {
     }
 
     fn nameless(&self, peer: Option<IpAddr>, error: ApiError) -> ApiError {
-        self.door.nameless(peer, error)
+        self.pipeline.nameless(peer, error)
     }
 
     fn turned_away(&self, request: &TurnedAway<'_>, error: &ApiError) {
         let action = request.operation.map(action_of);
-        self.door.recording.turned_away(request, action, error);
+        self.pipeline.recording.turned_away(request, action, error);
     }
 
     async fn prove(&self, operation: Option<&'static Operation>, caller: &Caller) -> Result<(), ApiError> {
-        self.door.prove(operation.map(|operation| (operation, action_of(operation))), caller).await
+        self.pipeline.prove(operation.map(|operation| (operation, action_of(operation))), caller).await
     }
 
     async fn refuse<T: Send>(
@@ -105,7 +105,7 @@ impl UseCases for Service {
         caller: &Caller,
         error: ApiError,
     ) -> Result<T, ApiError> {
-        self.door.refuse(operation, action_of(operation), caller, error).await
+        self.pipeline.refuse(operation, action_of(operation), caller, error).await
     }
 
     async fn call(&self, caller: &Caller, request: Request) -> Result<Answer<Box<dyn Output>>, ApiError> {

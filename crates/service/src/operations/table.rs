@@ -122,7 +122,7 @@ const CUSTOM: &[Entry] = &[
         operation: AssumeRoleWithWebIdentityInput::OPERATION,
         action: Action::AssumeRoleWithWebIdentity,
         handler: || {
-            custom(|service, caller, input| Box::pin(service.door.assume_role_with_web_identity(caller, input)))
+            custom(|service, caller, input| Box::pin(service.pipeline.assume_role_with_web_identity(caller, input)))
         },
     },
     Entry {
@@ -139,23 +139,23 @@ const CUSTOM: &[Entry] = &[
     Entry {
         operation: CreateLoginProfileInput::OPERATION,
         action: Action::CreateLoginProfile,
-        handler: || custom(|service, caller, input| Box::pin(service.door.create_login_profile(caller, input))),
+        handler: || custom(|service, caller, input| Box::pin(service.pipeline.create_login_profile(caller, input))),
     },
     Entry {
         operation: UpdateLoginProfileInput::OPERATION,
         action: Action::UpdateLoginProfile,
-        handler: || custom(|service, caller, input| Box::pin(service.door.update_login_profile(caller, input))),
+        handler: || custom(|service, caller, input| Box::pin(service.pipeline.update_login_profile(caller, input))),
     },
     Entry {
         operation: ChangePasswordInput::OPERATION,
         action: Action::ChangePassword,
-        handler: || custom(|service, caller, input| Box::pin(service.door.change_password(caller, input))),
+        handler: || custom(|service, caller, input| Box::pin(service.pipeline.change_password(caller, input))),
     },
     // The name of its receiver is resolved first.
     Entry {
         operation: SubscribeInput::OPERATION,
         action: Action::Subscribe,
-        handler: || custom(|service, caller, input| Box::pin(service.door.subscribe(caller, input))),
+        handler: || custom(|service, caller, input| Box::pin(service.pipeline.subscribe(caller, input))),
     },
     // A backup is read before anything is written.
     Entry {

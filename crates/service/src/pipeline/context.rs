@@ -20,7 +20,7 @@ use super::vault::Vault;
 
 /// One state, and the principal that the caller is on it.
 #[derive(Clone)]
-pub(crate) struct View<'a> {
+pub(crate) struct RequestContext<'a> {
     pub(super) published: Arc<Published>,
     pub(crate) caller: &'a Caller,
     pub(crate) principal: Principal,
@@ -42,7 +42,7 @@ pub(crate) struct View<'a> {
     pub(super) extensions: &'a Extensions,
 }
 
-impl<'a> View<'a> {
+impl<'a> RequestContext<'a> {
     pub(crate) fn state(&self) -> &State {
         &self.published.state
     }
@@ -53,9 +53,9 @@ impl<'a> View<'a> {
     }
 
     /// This state as another principal would see it in that place: for questions about decisions, never to act.
-    pub(crate) fn as_if_by(&self, principal: Principal, namespace: &Namespace) -> View<'_> {
+    pub(crate) fn as_if_by(&self, principal: Principal, namespace: &Namespace) -> RequestContext<'_> {
         let (published, namespace, work) = (self.published.clone(), namespace.clone(), self.work.clone());
-        View { published, principal, session: None, namespace, work, ..*self }
+        RequestContext { published, principal, session: None, namespace, work, ..*self }
     }
 
     /// This caller and state in another region, for the part of a request that happens there.

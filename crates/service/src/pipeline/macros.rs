@@ -62,7 +62,7 @@ macro_rules! changes {
         impl $crate::pipeline::SimpleWrite for $name {
             type Change = $kind;
 
-            const CHANGE: fn(&$request, &$crate::pipeline::View<'_>) -> Result<$kind, types::ApiError> = $change;
+            const CHANGE: fn(&$request, &$crate::pipeline::RequestContext<'_>) -> Result<$kind, types::ApiError> = $change;
         }
     )+};
 }
@@ -75,7 +75,7 @@ macro_rules! no_resource {
                 None
             }
 
-            fn object<'v>(&'v self, _: &'v $crate::pipeline::View<'_>) -> $crate::pipeline::authorize::Object<'v> {
+            fn object<'v>(&'v self, _: &'v $crate::pipeline::RequestContext<'_>) -> $crate::pipeline::authorize::Object<'v> {
                 $crate::pipeline::authorize::Object::Any
             }
         })+

@@ -40,7 +40,7 @@ use authorize::{Action, authorize_any, must_be_admitted, rests_on_tags};
 use budget::Work;
 use caller::{Answer, Caller, Credential};
 use consistency::{Relaxation, RelaxedReads, consistency};
-pub(crate) use context::{View, deadline, not_on_a_replica};
+pub(crate) use context::{RequestContext, deadline, not_on_a_replica};
 pub(crate) use extensions::Extensions;
 use replicated::Replicated;
 pub(crate) use simple_write::{Change, SimpleWrite};
@@ -52,7 +52,7 @@ const SEALED: &str = "The node is sealed.";
 const KEEPS_CHANGING: &str = "What the request is about keeps changing. Nothing was changed.";
 
 /// All that stands between a front and the state.
-pub(crate) struct Door<R> {
+pub(crate) struct Pipeline<R> {
     pub(crate) replicated: R,
     pub(crate) regions: Vec<Region>,
     pub(crate) clock: Arc<dyn Clock>,
@@ -68,14 +68,14 @@ pub(crate) struct Door<R> {
     pub(crate) extensions: Extensions,
 }
 
-impl<R> Door<R> {
+impl<R> Pipeline<R> {
     /// The runtime state of a feature.
     pub(crate) fn extension<T: Any>(&self) -> &T {
         self.extensions.get()
     }
 }
 
-impl<R: Replicated> Door<R> {
+impl<R: Replicated> Pipeline<R> {
     pub(crate) fn new(
         replicated: R,
         barrier: Arc<Barrier>,
@@ -214,31 +214,31 @@ impl<R: Replicated> Door<R> {
             true => self.relaxed_reads.relaxation(caller),
             false => consistency(caller).map(|_| None),
         };
-        let (view, age) = match relaxation {
+        let (ctx, age) = match relaxation {
             Ok(Some(Relaxation::Stale { max_age })) => {
-                let (view, age) = self.stale_view(caller, max_age, record).await?;
-                (view, Some(age))
+                let (ctx, age) = self.stale_view(caller, max_age, record).await?;
+                (ctx, Some(age))
             }
             // A lease would spare nothing that identity does not need in any case. And a caller is known before
             // it is told an error.
             Ok(Some(Relaxation::Lease) | None) | Err(_) => (self.view_past_barrier(caller, record).await?, None),
         };
-        self.throttle.charge(&view.principal, caller.arrived)?;
+        self.throttle.charge(&ctx.principal, caller.arrived)?;
         let relaxation = relaxation?;
         let action = call.action();
-        call.parse(&view.namespace, record)?;
-        let mut view = view.abroad(action, call.target()?).unwrap_or(view);
+        call.parse(&ctx.namespace, record)?;
+        let mut ctx = ctx.abroad(action, call.target()?).unwrap_or(ctx);
         let mut age = age;
-        if age.is_some() && rests_on_tags(&view, call.target()?) {
+        if age.is_some() && rests_on_tags(&ctx, call.target()?) {
             // To others tags are data, which may be old; here they decide what the caller is to the secret.
             let newer = self.view_past_barrier(caller, record).await?;
-            (view, age) = (newer.abroad(action, call.target()?).unwrap_or(newer), None);
+            (ctx, age) = (newer.abroad(action, call.target()?).unwrap_or(newer), None);
         }
         if let Some(relaxation) = relaxation {
-            authorize_any(&view, relaxation.action(), call.target()?, &mut record.decision)?;
+            authorize_any(&ctx, relaxation.action(), call.target()?, &mut record.decision)?;
         }
-        call.act(&view, &mut record.decision).await?;
-        Ok(Answer { output: (), applied_index: view.published.applied_index, age })
+        call.act(&ctx, &mut record.decision).await?;
+        Ok(Answer { output: (), applied_index: ctx.published.applied_index, age })
     }
 
     /// Lets a use case write.
@@ -281,23 +281,23 @@ impl<R: Replicated> Door<R> {
         record.must_be_recordable()?;
         self.begin(caller, call, record);
         record.hasten().await;
-        let (mut view, mut past_barrier) = match self.view(caller, self.replicated.local_state(), record) {
+        let (mut ctx, mut past_barrier) = match self.context(caller, self.replicated.local_state(), record) {
             // `apply` knows which policies look at tags, but for those that a session was begun with.
             // Nor does it know of signing out.
-            Ok(view) if !view.session_rests_on_tags() && !matches!(caller.credential, Credential::Console(_)) => {
-                (view, false)
+            Ok(ctx) if !ctx.session_rests_on_tags() && !matches!(caller.credential, Credential::Console(_)) => {
+                (ctx, false)
             }
             // Or the caller may be newer than this node's state.
             Ok(_) | Err(_) => (self.view_past_barrier(caller, record).await?, true),
         };
-        self.throttle.charge(&view.principal, caller.arrived)?;
+        self.throttle.charge(&ctx.principal, caller.arrived)?;
         // A write has no use for one, and yet it must not be misspelt.
         consistency(caller)?;
-        call.parse(&view.namespace, record)?;
+        call.parse(&ctx.namespace, record)?;
 
         for _ in 0..limits::DECISIONS_PER_REQUEST {
-            let abroad = view.abroad(call.action(), call.target()?);
-            let here = abroad.as_ref().unwrap_or(&view);
+            let abroad = ctx.abroad(call.action(), call.target()?);
+            let here = abroad.as_ref().unwrap_or(&ctx);
             let refusal = match call.plan(here, &mut record.decision) {
                 Ok(Plan::Propose(command)) => match self.propose(here, command).await? {
                     (Ok(applied), applied_index) => {
@@ -312,12 +312,12 @@ impl<R: Replicated> Door<R> {
                 },
                 // Its outcome shows when the request is planned again.
                 Ok(Plan::Prepare(command)) => self.propose(here, command).await?.0.err(),
-                Ok(Plan::Refuse(command, error)) => match self.propose(&view, command).await?.0 {
+                Ok(Plan::Refuse(command, error)) => match self.propose(&ctx, command).await?.0 {
                     Ok(_) | Err(Refusal::Api(_)) => return Err(error),
                     Err(refusal) => Some(refusal),
                 },
                 Ok(Plan::Answer(())) if past_barrier => {
-                    return Ok(Answer { output: (), applied_index: view.published.applied_index, age: None });
+                    return Ok(Answer { output: (), applied_index: ctx.published.applied_index, age: None });
                 }
                 Err(error) if past_barrier => return Err(error),
                 // This node may be behind.
@@ -327,11 +327,11 @@ impl<R: Replicated> Door<R> {
                 return Err(error);
             }
             let newer = self.view_past_barrier(caller, record).await?;
-            if newer.namespace != view.namespace {
+            if newer.namespace != ctx.namespace {
                 // The request was parsed for another account than the caller now has.
                 break;
             }
-            view = newer;
+            ctx = newer;
             past_barrier = true;
         }
         Err(ApiError::new(ErrorCode::ServiceUnavailable, KEEPS_CHANGING))
@@ -397,20 +397,20 @@ impl<R: Replicated> Door<R> {
         record: &mut OpenRecord<'_>,
     ) -> Result<T, ApiError> {
         let _turn = self.enter(caller)?;
-        let view = self.view_past_barrier(caller, record).await?;
-        self.throttle.charge(&view.principal, caller.arrived)?;
+        let ctx = self.view_past_barrier(caller, record).await?;
+        self.throttle.charge(&ctx.principal, caller.arrived)?;
         Err(error)
     }
 
-    /// Proposes what was planned on `view`, and says what it came to at which log index.
-    pub(crate) async fn propose(&self, view: &View<'_>, command: Command) -> Result<(Outcome, u64), ApiError> {
+    /// Proposes what was planned on `ctx`, and says what it came to at which log index.
+    pub(crate) async fn propose(&self, ctx: &RequestContext<'_>, command: Command) -> Result<(Outcome, u64), ApiError> {
         let proposal = Proposal {
-            id: ProposalId::new(view.published.applied_index, key_service::random()),
-            principal: view.principal.clone(),
-            decided_at: view.published.applied_index,
+            id: ProposalId::new(ctx.published.applied_index, key_service::random()),
+            principal: ctx.principal.clone(),
+            decided_at: ctx.published.applied_index,
             command,
         };
-        let receipt = self.replicated.propose(proposal, view.deadline).await.map_err(not_proposed)?;
+        let receipt = self.replicated.propose(proposal, ctx.deadline).await.map_err(not_proposed)?;
         Ok((receipt.outcome, receipt.index))
     }
 
@@ -422,7 +422,7 @@ impl<R: Replicated> Door<R> {
         &'a self,
         caller: &'a Caller,
         record: &mut OpenRecord<'_>,
-    ) -> Result<View<'a>, ApiError> {
+    ) -> Result<RequestContext<'a>, ApiError> {
         self.view_past_barrier(caller, record).await.map_err(|_| ErrorCode::OutcomeUnknown.into())
     }
 
@@ -431,7 +431,7 @@ impl<R: Replicated> Door<R> {
         &'a self,
         caller: &'a Caller,
         record: &mut OpenRecord<'_>,
-    ) -> Result<View<'a>, ApiError> {
+    ) -> Result<RequestContext<'a>, ApiError> {
         let published = self.replicated.read_barrier(deadline(caller)).await.map_err(no_quorum)?;
         self.current_view(caller, published, record)
     }
@@ -443,7 +443,7 @@ impl<R: Replicated> Door<R> {
         caller: &'a Caller,
         max_age: Duration,
         record: &mut OpenRecord<'_>,
-    ) -> Result<(View<'a>, Duration), ApiError> {
+    ) -> Result<(RequestContext<'a>, Duration), ApiError> {
         let stale = self.replicated.read_stale(max_age, deadline(caller)).await;
         let stale = stale.map_err(no_quorum)?;
         Ok((self.current_view(caller, stale.published, record)?, stale.age))
@@ -455,22 +455,22 @@ impl<R: Replicated> Door<R> {
         caller: &'a Caller,
         published: Arc<Published>,
         record: &mut OpenRecord<'_>,
-    ) -> Result<View<'a>, ApiError> {
-        let view = self.view(caller, published, record);
+    ) -> Result<RequestContext<'a>, ApiError> {
+        let ctx = self.context(caller, published, record);
         // Only here: a state that is behind fails those whom it does not know yet.
-        if record.principal.is_none() && view.as_ref().is_err_and(is_failed_authentication) {
+        if record.principal.is_none() && ctx.as_ref().is_err_and(is_failed_authentication) {
             self.throttle.failed(caller);
         }
-        view
+        ctx
     }
 
     /// The caller on that state.
-    pub(crate) fn view<'a>(
+    pub(crate) fn context<'a>(
         &'a self,
         caller: &'a Caller,
         published: Arc<Published>,
         record: &mut OpenRecord<'_>,
-    ) -> Result<View<'a>, ApiError> {
+    ) -> Result<RequestContext<'a>, ApiError> {
         let now = self.clock.now();
         let proved = self.authenticator.authenticate(&caller.credential, &published.state, now)?;
         record.principal = Some(proved.principal.clone());
@@ -486,9 +486,9 @@ impl<R: Replicated> Door<R> {
         let account = proved.principal.account().or_else(|| published.state.cluster().map(|cluster| cluster.account));
         let account = account.ok_or(ErrorCode::ServiceUnavailable)?;
         let namespace = Namespace { account, region: caller.region.clone() };
-        let view = self.view_of(caller, proved, namespace, now, published, record.work.clone());
-        must_be_admitted(&view)?;
-        Ok(view)
+        let ctx = self.view_of(caller, proved, namespace, now, published, record.work.clone());
+        must_be_admitted(&ctx)?;
+        Ok(ctx)
     }
 
     /// The cluster's own view of a state. No principal is authenticated or authorized for it.
@@ -497,7 +497,7 @@ impl<R: Replicated> Door<R> {
         caller: &'a Caller,
         published: Arc<Published>,
         namespace: Namespace,
-    ) -> View<'a> {
+    ) -> RequestContext<'a> {
         let itself = Proved { principal: Principal::System, session: None };
         self.view_of(caller, itself, namespace, self.clock.now(), published, Work::until(deadline(caller)))
     }
@@ -510,8 +510,8 @@ impl<R: Replicated> Door<R> {
         now: Timestamp,
         published: Arc<Published>,
         work: Arc<Work>,
-    ) -> View<'a> {
-        View {
+    ) -> RequestContext<'a> {
+        RequestContext {
             caller,
             principal,
             session,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use state::EncryptionKey;
 use types::{AccountId, AliasName, ApiError, ErrorCode, KeyId, Namespace, Region, SecretId, limits};
 
-use super::View;
+use super::RequestContext;
 use super::validate::Constraints;
 
 /// The secret that a request names.
@@ -109,34 +109,34 @@ pub(crate) fn not_found(message: String) -> ApiError {
 ///
 /// # Errors
 /// NotFound.
-pub(crate) fn find<'a>(target: &KeyTarget, view: &'a View<'_>) -> Result<&'a Arc<EncryptionKey>, ApiError> {
+pub(crate) fn find<'a>(target: &KeyTarget, ctx: &'a RequestContext<'_>) -> Result<&'a Arc<EncryptionKey>, ApiError> {
     // Another account's is there only for a request that was let into that account.
-    let is_here = target.account == view.namespace.account;
-    let namespace = || target.namespace(&view.namespace.region);
+    let is_here = target.account == ctx.namespace.account;
+    let namespace = || target.namespace(&ctx.namespace.region);
     match &target.name {
         KeyName::Id(id) => {
-            let key = view.state().encryption_key(id).filter(|key| is_here && key.is_found_in(&view.namespace));
+            let key = ctx.state().encryption_key(id).filter(|key| is_here && key.is_found_in(&ctx.namespace));
             key.ok_or_else(|| no_key(&namespace(), id))
         }
         KeyName::Alias(name) => {
-            let key = is_here.then(|| of_alias(name, view)).flatten();
+            let key = is_here.then(|| of_alias(name, ctx)).flatten();
             key.ok_or_else(|| no_alias(&namespace(), name))
         }
     }
 }
 
-pub(crate) fn of_alias<'a>(name: &AliasName, view: &'a View<'_>) -> Option<&'a Arc<EncryptionKey>> {
-    let named = view.state().key_of_alias(&view.namespace, name);
-    named.or_else(|| unnamed_default(view).filter(|_| name.as_str() == DEFAULT_ALIAS))
+pub(crate) fn of_alias<'a>(name: &AliasName, ctx: &'a RequestContext<'_>) -> Option<&'a Arc<EncryptionKey>> {
+    let named = ctx.state().key_of_alias(&ctx.namespace, name);
+    named.or_else(|| unnamed_default(ctx).filter(|_| name.as_str() == DEFAULT_ALIAS))
 }
 
 /// The default key that the cluster was started with, where no alias in the state names one. It goes by AWS's alias in
 /// every region.
-pub(crate) fn unnamed_default<'a>(view: &'a View<'_>) -> Option<&'a Arc<EncryptionKey>> {
+pub(crate) fn unnamed_default<'a>(ctx: &'a RequestContext<'_>) -> Option<&'a Arc<EncryptionKey>> {
     let alias = AliasName::parse(DEFAULT_ALIAS).ok()?;
-    if view.state().alias(&view.namespace, &alias).is_some() {
+    if ctx.state().alias(&ctx.namespace, &alias).is_some() {
         return None;
     }
-    let key = view.state().encryption_key(&view.state().cluster()?.default_key)?;
-    Some(key).filter(|key| key.is_found_in(&view.namespace))
+    let key = ctx.state().encryption_key(&ctx.state().cluster()?.default_key)?;
+    Some(key).filter(|key| key.is_found_in(&ctx.namespace))
 }

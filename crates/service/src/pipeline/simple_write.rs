@@ -5,7 +5,7 @@ use types::{ApiError, ErrorCode};
 
 use super::authorize::{Action, Authorized};
 use super::vault::cannot_encrypt;
-use super::{Plan, UseCase, View, Write};
+use super::{Plan, RequestContext, UseCase, Write};
 
 /// A write that is fully described by the change that it makes.
 pub(crate) trait SimpleWrite: UseCase<Output: Default> {
@@ -15,21 +15,21 @@ pub(crate) trait SimpleWrite: UseCase<Output: Default> {
     const CHANGE: ChangeFn<Self::Request, Self::Change>;
 }
 
-type ChangeFn<R, C> = fn(&R, &View<'_>) -> Result<C, ApiError>;
+type ChangeFn<R, C> = fn(&R, &RequestContext<'_>) -> Result<C, ApiError>;
 
 /// A kind of change that requests of type `R` make.
 pub(crate) trait Change<R>: Sized {
     /// Plans the command that makes the change.
-    fn plan<T: Default>(self, request: &R, view: &View<'_>) -> Result<Plan<T>, ApiError>;
+    fn plan<T: Default>(self, request: &R, ctx: &RequestContext<'_>) -> Result<Plan<T>, ApiError>;
 
     /// Returns whether `applied` is the result of such a change.
     fn matches(applied: &Applied) -> bool;
 
     /// Called after the change was applied. `change` computes it again.
-    fn on_applied(_: Action, _change: impl FnOnce() -> Result<Self, ApiError>, _: &View<'_>) {}
+    fn on_applied(_: Action, _change: impl FnOnce() -> Result<Self, ApiError>, _: &RequestContext<'_>) {}
 
     /// See [`Write::refused_by_key`].
-    fn key_error(_: KeyRefusal, _: Action, _: &R, _: &View<'_>) -> ApiError {
+    fn key_error(_: KeyRefusal, _: Action, _: &R, _: &RequestContext<'_>) -> ApiError {
         cannot_encrypt()
     }
 
@@ -40,29 +40,29 @@ pub(crate) trait Change<R>: Sized {
 }
 
 impl<U: SimpleWrite> Write for U {
-    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
-        U::CHANGE(request, view)?.plan(request, view)
+    fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        U::CHANGE(request, ctx)?.plan(request, ctx)
     }
 
-    fn output(applied: Applied, request: &Self::Request, view: &View<'_>) -> Option<Self::Output> {
+    fn output(applied: Applied, request: &Self::Request, ctx: &RequestContext<'_>) -> Option<Self::Output> {
         U::Change::matches(&applied).then(|| {
-            U::Change::on_applied(U::ACTION, || U::CHANGE(request, view), view);
+            U::Change::on_applied(U::ACTION, || U::CHANGE(request, ctx), ctx);
             Default::default()
         })
     }
 
-    fn refused_by_key(refusal: KeyRefusal, request: &Self::Request, view: &View<'_>) -> ApiError {
-        U::Change::key_error(refusal, U::ACTION, request, view)
+    fn refused_by_key(refusal: KeyRefusal, request: &Self::Request, ctx: &RequestContext<'_>) -> ApiError {
+        U::Change::key_error(refusal, U::ACTION, request, ctx)
     }
 
-    fn refused_by_identity(refusal: IdentityRefusal, request: &Self::Request, _: &View<'_>) -> ApiError {
+    fn refused_by_identity(refusal: IdentityRefusal, request: &Self::Request, _: &RequestContext<'_>) -> ApiError {
         U::Change::identity_error(refusal, request)
     }
 }
 
 /// Any command whose result carries no data, or `None` if there is nothing to change.
 impl<R> Change<R> for Option<Command> {
-    fn plan<T: Default>(self, _: &R, _: &View<'_>) -> Result<Plan<T>, ApiError> {
+    fn plan<T: Default>(self, _: &R, _: &RequestContext<'_>) -> Result<Plan<T>, ApiError> {
         Ok(self.map_or_else(|| Plan::Answer(T::default()), Plan::Propose))
     }
 

@@ -7,7 +7,7 @@ use futures_util::future::BoxFuture;
 use state::{Applied, Command, IdentityRefusal, KeyRefusal, Refusal};
 use types::{ApiError, ErrorCode, Namespace};
 
-use super::View;
+use super::RequestContext;
 use super::audit::{OpenRecord, Shown};
 use super::authorize::{Action, Authorized, Decision, Target, authorize};
 use super::caller::Answer;
@@ -32,7 +32,7 @@ pub(crate) trait Read: UseCase {
     /// Answers from one state.
     fn act(
         request: Authorized<'_, Self::Request>,
-        view: &View<'_>,
+        ctx: &RequestContext<'_>,
     ) -> impl Future<Output = Result<Self::Output, ApiError>> + Send;
 }
 
@@ -51,27 +51,27 @@ pub(crate) enum Plan<T> {
 /// A use case that writes.
 pub(crate) trait Write: UseCase {
     /// Plans on one state. It may be called again on a newer one, so it changes nothing.
-    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError>;
+    fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError>;
 
     /// True if the answer is read from the changed state. That costs a pass of the barrier.
     const ANSWERS_FROM_STATE: bool = false;
 
     /// The output for what was applied; `None` when it is not a result of this command. The view is the one that was
     /// planned on, or, where the answer comes from the state, a newer one that holds the change.
-    fn output(applied: Applied, request: &Self::Request, view: &View<'_>) -> Option<Self::Output>;
+    fn output(applied: Applied, request: &Self::Request, ctx: &RequestContext<'_>) -> Option<Self::Output>;
 
     /// The refusal of a command by a rule of the state, with what the caller needs to know beside it. The code stays.
-    fn refused(refusal: ApiError, _: &Self::Request, _: &View<'_>) -> ApiError {
+    fn refused(refusal: ApiError, _: &Self::Request, _: &RequestContext<'_>) -> ApiError {
         refusal
     }
 
     /// The refusal of a key in the words of the operation: those of secrets, unless it is one on keys.
-    fn refused_by_key(_: KeyRefusal, _: &Self::Request, _: &View<'_>) -> ApiError {
+    fn refused_by_key(_: KeyRefusal, _: &Self::Request, _: &RequestContext<'_>) -> ApiError {
         cannot_encrypt()
     }
 
     /// The refusal of a change of an identity in the words of the operation. Only operations on identities make one.
-    fn refused_by_identity(_: IdentityRefusal, _: &Self::Request, _: &View<'_>) -> ApiError {
+    fn refused_by_identity(_: IdentityRefusal, _: &Self::Request, _: &RequestContext<'_>) -> ApiError {
         ErrorCode::InternalService.into()
     }
 }
@@ -161,7 +161,7 @@ pub(crate) trait DynRead: DynUseCase {
     /// Authorizes the request and answers it from one state.
     fn act<'a>(
         &'a mut self,
-        view: &'a View<'_>,
+        ctx: &'a RequestContext<'_>,
         trace: &'a mut Option<Decision>,
     ) -> BoxFuture<'a, Result<(), ApiError>>;
 }
@@ -173,13 +173,13 @@ impl<U: Read> DynRead for Call<U> {
 
     fn act<'a>(
         &'a mut self,
-        view: &'a View<'_>,
+        ctx: &'a RequestContext<'_>,
         trace: &'a mut Option<Decision>,
     ) -> BoxFuture<'a, Result<(), ApiError>> {
         Box::pin(async move {
             let request = self.request.take().ok_or(ErrorCode::InternalService)?;
-            let authorized = authorize(view, U::ACTION, &request, trace)?;
-            self.output = Some(U::act(authorized, view).await?);
+            let authorized = authorize(ctx, U::ACTION, &request, trace)?;
+            self.output = Some(U::act(authorized, ctx).await?);
             Ok(())
         })
     }
@@ -188,21 +188,21 @@ impl<U: Read> DynRead for Call<U> {
 /// A writing use case of any type.
 pub(crate) trait DynWrite: DynUseCase {
     /// Authorizes the request and plans it on one state. An answer is kept.
-    fn plan(&mut self, view: &View<'_>, trace: &mut Option<Decision>) -> Result<Plan<()>, ApiError>;
+    fn plan(&mut self, ctx: &RequestContext<'_>, trace: &mut Option<Decision>) -> Result<Plan<()>, ApiError>;
 
     fn answers_from_state(&self) -> bool;
 
     /// Keeps the answer to what was applied.
-    fn applied(&mut self, applied: Applied, view: &View<'_>) -> Result<(), ApiError>;
+    fn applied(&mut self, applied: Applied, ctx: &RequestContext<'_>) -> Result<(), ApiError>;
 
     /// The error that a refusal stands for; `None` where the request has to be decided again.
-    fn refused(&self, refusal: Refusal, view: &View<'_>) -> Option<ApiError>;
+    fn refused(&self, refusal: Refusal, ctx: &RequestContext<'_>) -> Option<ApiError>;
 }
 
 impl<U: Write> DynWrite for Call<U> {
-    fn plan(&mut self, view: &View<'_>, trace: &mut Option<Decision>) -> Result<Plan<()>, ApiError> {
-        let authorized = authorize(view, U::ACTION, self.request()?, trace)?;
-        Ok(match U::plan(&authorized, view)? {
+    fn plan(&mut self, ctx: &RequestContext<'_>, trace: &mut Option<Decision>) -> Result<Plan<()>, ApiError> {
+        let authorized = authorize(ctx, U::ACTION, self.request()?, trace)?;
+        Ok(match U::plan(&authorized, ctx)? {
             Plan::Answer(output) => {
                 self.output = Some(output);
                 Plan::Answer(())
@@ -217,23 +217,23 @@ impl<U: Write> DynWrite for Call<U> {
         U::ANSWERS_FROM_STATE
     }
 
-    fn applied(&mut self, applied: Applied, view: &View<'_>) -> Result<(), ApiError> {
-        let output = U::output(applied, self.request()?, view);
+    fn applied(&mut self, applied: Applied, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
+        let output = U::output(applied, self.request()?, ctx);
         self.output = Some(output.ok_or(ErrorCode::InternalService)?);
         // It may hold a value.
         self.request = None;
         Ok(())
     }
 
-    fn refused(&self, refusal: Refusal, view: &View<'_>) -> Option<ApiError> {
+    fn refused(&self, refusal: Refusal, ctx: &RequestContext<'_>) -> Option<ApiError> {
         let request = match self.request() {
             Ok(request) => request,
             Err(error) => return Some(error),
         };
         match refusal {
-            Refusal::Api(error) => Some(U::refused(error, request, view)),
-            Refusal::Key(refusal) => Some(U::refused_by_key(refusal, request, view)),
-            Refusal::Identity(refusal) => Some(U::refused_by_identity(refusal, request, view)),
+            Refusal::Api(error) => Some(U::refused(error, request, ctx)),
+            Refusal::Key(refusal) => Some(U::refused_by_key(refusal, request, ctx)),
+            Refusal::Identity(refusal) => Some(U::refused_by_identity(refusal, request, ctx)),
             Refusal::Conflict | Refusal::Forgotten => None,
         }
     }

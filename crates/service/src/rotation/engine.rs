@@ -21,7 +21,7 @@ use super::job::{Run, is_built_in};
 use super::rate_limit::Pace;
 use super::runtime::RotationState;
 use super::validate;
-use crate::pipeline::Door;
+use crate::pipeline::Pipeline;
 use crate::pipeline::audit::rotation_event::{RotationEvent, RotationEventKind};
 use crate::pipeline::replicated::Replicated;
 
@@ -35,20 +35,20 @@ const AHEAD: Duration = Duration::from_hours(24);
 const SECRETS_A_TURN: usize = 1_000;
 
 /// Works until the service is gone, whenever this node leads.
-pub(crate) async fn run<R: Replicated + 'static>(door: Weak<Door<R>>, settings: RotationSettings) {
+pub(crate) async fn run<R: Replicated + 'static>(pipeline: Weak<Pipeline<R>>, settings: RotationSettings) {
     let settings = Arc::new(settings);
     let mut leadership = None::<Leadership>;
     loop {
         {
-            let Some(door) = door.upgrade() else { return };
-            let term = door.replicated.leading_term();
+            let Some(pipeline) = pipeline.upgrade() else { return };
+            let term = pipeline.replicated.leading_term();
             // Work under way is dropped where it stands: the next leader goes on with it.
             leadership = leadership.filter(|leadership| Some(leadership.term) == term);
             if let Some(term) = term {
                 let leadership = leadership.get_or_insert_with(|| Leadership::new(term, &settings));
-                leadership.look(&door, &settings).await;
+                leadership.look(&pipeline, &settings).await;
             } else {
-                door.extension::<RotationState>().counters.show_under_way(0);
+                pipeline.extension::<RotationState>().counters.show_under_way(0);
             }
         }
         match &mut leadership {
@@ -106,27 +106,27 @@ impl Leadership {
     ///
     /// Nothing is lost if the state is behind: each run begins with the barrier, and `apply` refuses what comes too
     /// late.
-    async fn look<R: Replicated + 'static>(&mut self, door: &Arc<Door<R>>, settings: &Arc<RotationSettings>) {
+    async fn look<R: Replicated + 'static>(&mut self, pipeline: &Arc<Pipeline<R>>, settings: &Arc<RotationSettings>) {
         while let Some(ended) = self.runs.try_join_next_with_id() {
             self.ended.push(ended.map_or_else(|error| error.id(), |(id, ())| id));
         }
         // The state is read after the ended runs were collected, so it has what those runs have written.
-        let state = &door.replicated.local_state().state;
-        let now = door.clock.now();
-        self.follow(door, state, settings, now).await;
+        let state = &pipeline.replicated.local_state().state;
+        let now = pipeline.clock.now();
+        self.follow(pipeline, state, settings, now).await;
         for id in std::mem::take(&mut self.ended) {
             let Some(secret) = self.secrets.remove(&id) else { continue };
             self.running.remove(&secret);
             // The result of the run may not be a change that is followed: labels and versions decide too whether the
             // rotation goes on.
-            self.planner.set(secret.0, entry(door, state, &self.seen, secret, settings, now), now);
+            self.planner.set(secret.0, entry(pipeline, state, &self.seen, secret, settings, now), now);
             self.planner.finished(secret.0, now);
         }
 
         let at_once = |arn: &str| {
             // Without one there is only a failure to write down.
             namespace_of(arn)
-                .and_then(|at| door.extension::<RotationState>().functions.function(state, &at, arn))
+                .and_then(|at| pipeline.extension::<RotationState>().functions.function(state, &at, arn))
                 .map_or(1, |found| found.at_once)
         };
         self.stopped.retain(|_, at| at.elapsed() < rotators::FENCE);
@@ -140,7 +140,7 @@ impl Leadership {
         for task in tasks {
             let secret = SecretUid(task.secret);
             let run = Run {
-                door: door.clone(),
+                pipeline: pipeline.clone(),
                 settings: settings.clone(),
                 term: self.term,
                 alone_since: self.stopped.get(&secret).copied().unwrap_or(self.since),
@@ -153,12 +153,12 @@ impl Leadership {
             let under_way = self.seen.job(secret).filter(|job| job.is_under_way());
             self.running.insert(secret, Running { what: under_way.map(|job| (job.token.clone(), job.task)), handle });
         }
-        door.extension::<RotationState>().counters.show_under_way(self.running.len());
+        pipeline.extension::<RotationState>().counters.show_under_way(self.running.len());
     }
 
     async fn follow<R: Replicated>(
         &mut self,
-        door: &Door<R>,
+        pipeline: &Pipeline<R>,
         state: &State,
         settings: &RotationSettings,
         now: Timestamp,
@@ -169,10 +169,10 @@ impl Leadership {
             if count % SECRETS_A_TURN == SECRETS_A_TURN - 1 {
                 tokio::task::yield_now().await;
             }
-            self.planner.set(secret.0, entry(door, state, &rotations, secret, settings, now), now);
+            self.planner.set(secret.0, entry(pipeline, state, &rotations, secret, settings, now), now);
             let (before, after) = (self.seen.job(secret), rotations.job(secret));
             if !self.is_first_look {
-                tell(door, state, before, after);
+                tell(pipeline, state, before, after);
             }
             self.stop_if_ended(secret, after);
         }
@@ -219,7 +219,7 @@ fn namespace_of(arn: &str) -> Option<Namespace> {
 
 /// The facts about a secret that the planner needs.
 fn entry<R>(
-    door: &Door<R>,
+    pipeline: &Pipeline<R>,
     state: &State,
     rotations: &Rotations,
     uid: SecretUid,
@@ -242,12 +242,12 @@ fn entry<R>(
         }
         // The way back is of use though the secret is to rotate no more.
         Some((job, Some((at, _))))
-            if job.has_to_go_on(secret) && (rotation.enabled || is_built_in(door, state, secret)) =>
+            if job.has_to_go_on(secret) && (rotation.enabled || is_built_in(pipeline, state, secret)) =>
         {
             Progress::UnderWay(Turn::HalfDone, at.min(now).plus(settings.longest_pause()))
         }
         // Before that, what was sent for it may still take effect.
-        Some((job, Some((at, _)))) if job.has_to_go_back(secret) && is_built_in(door, state, secret) => {
+        Some((job, Some((at, _)))) if job.has_to_go_back(secret) && is_built_in(pipeline, state, secret) => {
             Progress::UnderWay(Turn::HalfDone, at.min(now).plus(rotators::FENCE))
         }
         Some((job, Some((at, RotationResult::Failed)))) if job.task != RotationTask::Test => {
@@ -274,7 +274,7 @@ fn entry<R>(
 
 /// Tells the recorder what has become of a secret's rotation between two looks.
 fn tell<R: Replicated>(
-    door: &Door<R>,
+    pipeline: &Pipeline<R>,
     state: &State,
     before: Option<&Arc<RotationJob>>,
     after: Option<&Arc<RotationJob>>,
@@ -282,9 +282,9 @@ fn tell<R: Replicated>(
     let Some(after) = after else { return };
     let Some(secret) = state.secret(after.secret) else { return };
     let tell = |kind: RotationEventKind, job: &RotationJob, reason| {
-        door.extension::<RotationState>().counters.count(kind);
+        pipeline.extension::<RotationState>().counters.count(kind);
         let (secret, version) = (&secret.arn, &job.token);
-        door.recording.rotation(&RotationEvent { kind, secret, version, number: after.secret.0, reason });
+        pipeline.recording.rotation(&RotationEvent { kind, secret, version, number: after.secret.0, reason });
     };
     let is_same = before
         .is_some_and(|before| (&before.token, before.task, before.began) == (&after.token, after.task, after.began));

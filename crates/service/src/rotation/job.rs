@@ -25,7 +25,7 @@ use super::functions::Function;
 use super::runtime::RotationState;
 use super::secret_store::SecretStore;
 use super::{RotationSettings, secret_store};
-use crate::pipeline::Door;
+use crate::pipeline::Pipeline;
 use crate::pipeline::replicated::Replicated;
 
 /// Before a run that found no quorum is begun again.
@@ -39,7 +39,7 @@ struct Interrupted;
 
 /// A run that carries out one rotation, for as long as this node leads.
 pub(super) struct Run<R> {
-    pub(super) door: Arc<Door<R>>,
+    pub(super) pipeline: Arc<Pipeline<R>>,
     pub(super) settings: Arc<RotationSettings>,
     /// The term in which this node leads.
     pub(super) term: u64,
@@ -66,7 +66,7 @@ impl<R: Replicated + 'static> Run<R> {
     async fn begin(&mut self, window: Window, counted_from: Timestamp) -> Result<(), Interrupted> {
         let published = self.current().await?;
         let Some(secret) = published.state.secret(self.secret) else { return Ok(()) };
-        if self.door.replicated.agreed_time().await.is_none_or(|now| now < window.start) {
+        if self.pipeline.replicated.agreed_time().await.is_none_or(|now| now < window.start) {
             tracing::warn!(
                 secret = self.secret.0,
                 "the clocks of too few nodes agree with this leader's: a rotation waits"
@@ -90,12 +90,12 @@ impl<R: Replicated + 'static> Run<R> {
         let (Some(job), Some(secret)) = (state.rotation_job(self.secret), state.secret(self.secret)) else {
             return Ok(());
         };
-        let has_to_go_back = job.has_to_go_back(secret) && is_built_in(&self.door, state, secret);
+        let has_to_go_back = job.has_to_go_back(secret) && is_built_in(&self.pipeline, state, secret);
         if !job.has_to_go_on(secret) && !has_to_go_back {
             return Ok(());
         }
         // A rotator that is away for a moment does not turn the way back into another one forwards.
-        let can_go_back = function_of(&self.door, state, secret).map_or(true, |function| function.is_built_in);
+        let can_go_back = function_of(&self.pipeline, state, secret).map_or(true, |function| function.is_built_in);
         let is_rollback = job.task == RotationTask::RollBack && can_go_back;
         let change = match is_rollback || has_to_go_back || self.must_go_back(state, secret) {
             true => RotationChange::RollBack,
@@ -110,7 +110,7 @@ impl<R: Replicated + 'static> Run<R> {
 
     /// Returns whether the last rotation has to be rolled back before there is another one.
     fn must_go_back(&self, state: &State, secret: &Secret) -> bool {
-        secret.has_outdated_rotation() && is_built_in(&self.door, state, secret)
+        secret.has_outdated_rotation() && is_built_in(&self.pipeline, state, secret)
     }
 
     async fn go_on(&mut self) -> Result<(), Interrupted> {
@@ -119,7 +119,7 @@ impl<R: Replicated + 'static> Run<R> {
             let (state, index) = (&published.state, published.applied_index);
             let job = state.rotation_job(self.secret).filter(|job| job.is_under_way());
             let (Some(job), Some(secret)) = (job, state.secret(self.secret)) else { return Ok(()) };
-            if self.settings.waits_until(job, self.door.clock.now()).is_some() {
+            if self.settings.waits_until(job, self.pipeline.clock.now()).is_some() {
                 return Ok(());
             }
             // The rotation was cancelled, and taken up again by a node that had not seen the secret's newer value.
@@ -128,7 +128,7 @@ impl<R: Replicated + 'static> Run<R> {
                 published = self.change(index, secret, &job.token, RotationChange::RollBack).await?;
                 continue;
             }
-            let (function, secret, job) = (function_of(&self.door, state, secret), secret.clone(), job.clone());
+            let (function, secret, job) = (function_of(&self.pipeline, state, secret), secret.clone(), job.clone());
             // A step may take an hour, and would keep every secret of this state in memory.
             drop(published);
             let change = match self.step(index, function, &secret, &job).await {
@@ -149,7 +149,7 @@ impl<R: Replicated + 'static> Run<R> {
     }
 
     fn failed(&self, job: &RotationJob, failure: &Failure) -> RotationChange {
-        let now = self.door.clock.now();
+        let now = self.pipeline.clock.now();
         // The step is tried again in this window, or all of them in the next one. A test is made once.
         let is_test = job.task == RotationTask::Test;
         let retry_at = self.settings.retries().next_try(job.failures, now, job.until).filter(|_| !is_test);
@@ -176,7 +176,7 @@ impl<R: Replicated + 'static> Run<R> {
         if job.task == RotationTask::RollBack && !function.is_built_in {
             return Err(Failure::new("only a built-in rotator can go back to AWSCURRENT"));
         }
-        let store = SecretStore::new(self.door.clone(), self.term, secret, job, &function);
+        let store = SecretStore::new(self.pipeline.clone(), self.term, secret, job, &function);
         if job.task == RotationTask::Test {
             self.make_sample(index, secret, job, &store).await?;
         }
@@ -185,7 +185,7 @@ impl<R: Replicated + 'static> Run<R> {
             return Ok(());
         }
         let published =
-            self.door.replicated.read_barrier(secret_store::deadline()).await.map_err(secret_store::no_quorum)?;
+            self.pipeline.replicated.read_barrier(secret_store::deadline()).await.map_err(secret_store::no_quorum)?;
         let finished = published.state.secret(self.secret);
         if finished.is_some_and(|secret| secret.holder(&StagingLabel::Current) != Some(&job.token)) {
             return Err(Failure::new("after finishSecret, AWSCURRENT is not on the version of the rotation"));
@@ -252,12 +252,13 @@ impl<R: Replicated + 'static> Run<R> {
 
     /// A state that holds all that was acknowledged, if this node still leads.
     async fn current(&self) -> Result<Arc<Published>, Interrupted> {
-        let published = self.door.replicated.read_barrier(secret_store::deadline()).await.map_err(|_| Interrupted)?;
+        let published =
+            self.pipeline.replicated.read_barrier(secret_store::deadline()).await.map_err(|_| Interrupted)?;
         self.if_leading(published)
     }
 
     fn if_leading(&self, published: Arc<Published>) -> Result<Arc<Published>, Interrupted> {
-        if self.door.replicated.leading_term() == Some(self.term) { Ok(published) } else { Err(Interrupted) }
+        if self.pipeline.replicated.leading_term() == Some(self.term) { Ok(published) } else { Err(Interrupted) }
     }
 
     /// Records the result of a step, and returns a state that has it. Changes that came in the meantime show there.
@@ -269,7 +270,7 @@ impl<R: Replicated + 'static> Run<R> {
         change: RotationChange,
     ) -> Result<Arc<Published>, Interrupted> {
         let written = self.propose(index, secret, token, change).await?;
-        let local = self.door.replicated.local_state();
+        let local = self.pipeline.replicated.local_state();
         // Then it has all that was acknowledged before, and needs no barrier.
         if local.applied_index >= written.index { self.if_leading(local) } else { self.current().await }
     }
@@ -284,26 +285,26 @@ impl<R: Replicated + 'static> Run<R> {
     ) -> Result<Receipt, Interrupted> {
         let command = ChangeRotation { target: secret.arn.clone(), token: token.clone(), change };
         // The policy of the secret is not what this was decided on, so no change of it stands in the way.
-        let decided_at = self.door.replicated.local_state().applied_index.max(index);
+        let decided_at = self.pipeline.replicated.local_state().applied_index.max(index);
         let proposal = Proposal {
             id: ProposalId::new(decided_at, key_service::random()),
             principal: Principal::System,
             decided_at,
             command: Command::ChangeRotation(command),
         };
-        self.door.replicated.propose(proposal, secret_store::deadline()).await.map_err(|_| Interrupted)
+        self.pipeline.replicated.propose(proposal, secret_store::deadline()).await.map_err(|_| Interrupted)
     }
 }
 
 /// Returns whether the function that a secret is rotated by can also go back to AWSCURRENT.
-pub(super) fn is_built_in<R>(door: &Door<R>, state: &State, secret: &Secret) -> bool {
-    function_of(door, state, secret).is_ok_and(|function| function.is_built_in)
+pub(super) fn is_built_in<R>(pipeline: &Pipeline<R>, state: &State, secret: &Secret) -> bool {
+    function_of(pipeline, state, secret).is_ok_and(|function| function.is_built_in)
 }
 
 /// The function that a secret is rotated by.
-pub(crate) fn function_of<R>(door: &Door<R>, state: &State, secret: &Secret) -> Result<Function, Failure> {
+pub(crate) fn function_of<R>(pipeline: &Pipeline<R>, state: &State, secret: &Secret) -> Result<Function, Failure> {
     let arn = secret.rotation.as_ref().map(|rotation| &*rotation.function);
     let arn = arn.ok_or_else(|| Failure::new("the secret has no rotation function"))?;
-    let function = door.extension::<RotationState>().functions.function(state, &secret.namespace, arn);
+    let function = pipeline.extension::<RotationState>().functions.function(state, &secret.namespace, arn);
     function.ok_or_else(|| Failure::new(format_args!("there is no rotator {arn} that can be used")))
 }

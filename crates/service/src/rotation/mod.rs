@@ -101,17 +101,17 @@ impl RotationSettings {
 impl Service {
     /// Has the node rotate secrets whenever it leads, for as long as the service is there.
     pub fn rotate(&self, settings: RotationSettings) {
-        self.door.extension::<RotationState>().allow_loopback.store(settings.allow_loopback, Ordering::Relaxed);
+        self.pipeline.extension::<RotationState>().allow_loopback.store(settings.allow_loopback, Ordering::Relaxed);
         if let Some(helper) = &settings.helper {
-            self.door.extension::<RotationState>().functions.run_in(helper);
+            self.pipeline.extension::<RotationState>().functions.run_in(helper);
         }
         let callees = self.reach(settings.destinations.clone(), settings.ports.clone());
-        self.door.extension::<RotationState>().functions.call_only(Arc::new(callees));
-        tasks::spawn(run(Arc::downgrade(&self.door), settings));
+        self.pipeline.extension::<RotationState>().functions.call_only(Arc::new(callees));
+        tasks::spawn(run(Arc::downgrade(&self.pipeline), settings));
     }
 
     /// The rotations that this node has seen through.
     pub fn rotation_counts(&self) -> RotationCounts {
-        self.door.extension::<RotationState>().counters.counts()
+        self.pipeline.extension::<RotationState>().counters.counts()
     }
 }

@@ -15,7 +15,7 @@ use super::runtime::RotationState;
 use super::validate::CancelRotateSecretRequest;
 use crate::pipeline::authorize::Authorized;
 use crate::pipeline::macros::use_case;
-use crate::pipeline::{Plan, Read, View, Write};
+use crate::pipeline::{Plan, Read, RequestContext, Write};
 
 const NOTHING_LEFT: &str = "No rotation of the secret is under way, and none was left unfinished.";
 const ONLY_BUILT_IN: &str = "The rotation has changed the service behind the secret, and only a built-in rotator can change \
@@ -37,14 +37,14 @@ fn parse_describe_rotation(
 }
 
 impl Read for DescribeRotation {
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
-        let secret = view.secret(&request.secret)?;
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
+        let secret = ctx.secret(&request.secret)?;
         Ok(RotationReport {
             arn: secret.arn.clone(),
             name: secret.name.clone(),
             configured: super::rotate_secret::describe(secret),
             pending: secret.rotating().cloned(),
-            progress: view.state().rotation_job(secret.uid).map(|job| progress(job)),
+            progress: ctx.state().rotation_job(secret.uid).map(|job| progress(job)),
         })
     }
 }
@@ -63,18 +63,18 @@ fn parse_retry_rotation(
 }
 
 impl Write for RetryRotation {
-    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
-        let secret = view.live_primary(&request.secret)?;
-        let token = unfinished(secret, view)?;
-        if function_of(secret, view).is_some_and(|function| function.is_built_in) {
-            may_have_rotated(&**request, secret, &token, view)?;
+    fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        let secret = ctx.live_primary(&request.secret)?;
+        let token = unfinished(secret, ctx)?;
+        if function_of(secret, ctx).is_some_and(|function| function.is_built_in) {
+            may_have_rotated(&**request, secret, &token, ctx)?;
         }
-        let is_under_way = view.state().rotation_job(secret.uid).is_some_and(|job| job.is_under_way());
-        let how = if is_under_way { RotationChange::Retry } else { resumption(secret, view) };
+        let is_under_way = ctx.state().rotation_job(secret.uid).is_some_and(|job| job.is_under_way());
+        let how = if is_under_way { RotationChange::Retry } else { resumption(secret, ctx) };
         Ok(Plan::Propose(change(secret, token, how)))
     }
 
-    fn output(applied: Applied, _: &Self::Request, _: &View<'_>) -> Option<Self::Output> {
+    fn output(applied: Applied, _: &Self::Request, _: &RequestContext<'_>) -> Option<Self::Output> {
         output(applied)
     }
 }
@@ -93,22 +93,22 @@ fn parse_roll_back_rotation(
 }
 
 impl Write for RollBackRotation {
-    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
-        let secret = view.live_primary(&request.secret)?;
-        let token = secret.rotating().cloned().ok_or_else(|| nothing_left(secret, view))?;
-        let job = view.state().rotation_job(secret.uid).filter(|job| job.token == token);
-        let function = function_of(secret, view);
+    fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        let secret = ctx.live_primary(&request.secret)?;
+        let token = secret.rotating().cloned().ok_or_else(|| nothing_left(secret, ctx))?;
+        let job = ctx.state().rotation_job(secret.uid).filter(|job| job.token == token);
+        let function = function_of(secret, ctx);
         if job.is_none_or(|job| job.is_set) && !function.as_ref().is_some_and(|function| function.is_built_in) {
             let why = if function.is_none() { NO_ROTATOR } else { ONLY_BUILT_IN };
             return Err(ApiError::new(ErrorCode::InvalidRequest, why));
         }
         if function.is_some_and(|function| function.is_built_in) {
-            may_have_rotated(&**request, secret, &token, view)?;
+            may_have_rotated(&**request, secret, &token, ctx)?;
         }
         Ok(Plan::Propose(change(secret, token, RotationChange::RollBack)))
     }
 
-    fn output(applied: Applied, _: &Self::Request, _: &View<'_>) -> Option<Self::Output> {
+    fn output(applied: Applied, _: &Self::Request, _: &RequestContext<'_>) -> Option<Self::Output> {
         output(applied)
     }
 }
@@ -120,27 +120,27 @@ fn output(applied: Applied) -> Option<ResumedRotationOutput> {
 
 /// The command that takes up a rotation again that ended early, if there is one. A cancelled rotation goes on with the
 /// next RotateSecret itself, unless it has to be rolled back first.
-pub(super) fn taken_up_again(secret: &Secret, view: &View<'_>) -> Option<Command> {
+pub(super) fn taken_up_again(secret: &Secret, ctx: &RequestContext<'_>) -> Option<Command> {
     let (token, rotation) = (secret.rotating()?, secret.rotation.as_ref()?);
-    let job = view.state().rotation_job(secret.uid);
+    let job = ctx.state().rotation_job(secret.uid);
     let is_under_way = job.is_some_and(|job| job.is_under_way());
-    let how = Some(resumption(secret, view)).filter(|_| !is_under_way)?;
+    let how = Some(resumption(secret, ctx)).filter(|_| !is_under_way)?;
     let goes_on_by_itself = !rotation.enabled && how == RotationChange::Retry;
     (!goes_on_by_itself).then(|| change(secret, token.clone(), how))
 }
 
 /// The way to go on with an unfinished rotation. If it would undo a newer value of AWSCURRENT, it is rolled back where
 /// that is possible.
-fn resumption(secret: &Secret, view: &View<'_>) -> RotationChange {
-    let can_go_back = function_of(secret, view).is_some_and(|function| function.is_built_in);
-    let was_overtaken = view.state().rotation_job(secret.uid).is_some_and(|job| job.was_overtaken(secret));
+fn resumption(secret: &Secret, ctx: &RequestContext<'_>) -> RotationChange {
+    let can_go_back = function_of(secret, ctx).is_some_and(|function| function.is_built_in);
+    let was_overtaken = ctx.state().rotation_job(secret.uid).is_some_and(|job| job.was_overtaken(secret));
     let is_outdated = was_overtaken || secret.has_outdated_rotation();
     if can_go_back && is_outdated { RotationChange::RollBack } else { RotationChange::Retry }
 }
 
-fn function_of(secret: &Secret, view: &View<'_>) -> Option<Function> {
+fn function_of(secret: &Secret, ctx: &RequestContext<'_>) -> Option<Function> {
     let rotation = secret.rotation.as_ref()?;
-    view.extension::<RotationState>().functions.function(view.state(), &secret.namespace, &rotation.function)
+    ctx.extension::<RotationState>().functions.function(ctx.state(), &secret.namespace, &rotation.function)
 }
 
 fn change(secret: &Secret, token: VersionId, change: RotationChange) -> Command {
@@ -148,17 +148,17 @@ fn change(secret: &Secret, token: VersionId, change: RotationChange) -> Command 
 }
 
 /// The version of the rotation that can go on.
-fn unfinished(secret: &Secret, view: &View<'_>) -> Result<VersionId, ApiError> {
-    let under_way = view.state().rotation_job(secret.uid).filter(|job| job.is_under_way());
+fn unfinished(secret: &Secret, ctx: &RequestContext<'_>) -> Result<VersionId, ApiError> {
+    let under_way = ctx.state().rotation_job(secret.uid).filter(|job| job.is_under_way());
     let token = under_way.map(|job| &job.token).or_else(|| secret.rotating().filter(|_| secret.rotation.is_some()));
-    token.cloned().ok_or_else(|| nothing_left(secret, view))
+    token.cloned().ok_or_else(|| nothing_left(secret, ctx))
 }
 
 /// The refusal if nothing is left to go on with. It names the version whose value may be in force although it has lost
 /// AWSPENDING.
-fn nothing_left(secret: &Secret, view: &View<'_>) -> ApiError {
+fn nothing_left(secret: &Secret, ctx: &RequestContext<'_>) -> ApiError {
     let is_lost = |job: &&Arc<RotationJob>| job.may_be_in_force(secret);
-    let lost = view.state().rotation_job(secret.uid).filter(is_lost).map(|job| {
+    let lost = ctx.state().rotation_job(secret.uid).filter(is_lost).map(|job| {
         format!(
             " But the service behind the secret may have the value of version {}: give that one AWSPENDING again, and \
              the rotation is taken back.",

@@ -12,7 +12,7 @@ use super::runtime::RotationState;
 use super::validate::{self, CancelRotateSecretRequest, RotateSecretRequest};
 use crate::pipeline::authorize::{Action, Authorized, Target};
 use crate::pipeline::macros::use_case;
-use crate::pipeline::{Plan, View, Write};
+use crate::pipeline::{Plan, RequestContext, Write};
 use crate::secrets::default_key::key_of;
 use crate::secrets::encryption::{may_encrypt, may_have_value_used};
 use crate::secrets::messages::{CancelRotateSecretInput, RotateSecretInput};
@@ -28,8 +28,8 @@ use_case! {
 }
 
 impl Write for RotateSecret {
-    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
-        let secret = view.live_primary(&request.secret)?;
+    fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        let secret = ctx.live_primary(&request.secret)?;
         let command = Command::RotateSecret(state::RotateSecret {
             target: secret.arn.clone(),
             token: request.token.clone(),
@@ -40,26 +40,25 @@ impl Write for RotateSecret {
         let function =
             request.function.as_deref().or_else(|| secret.rotation.as_ref().map(|rotation| &*rotation.function));
         if let Some(arn) = function {
-            let Some(function) =
-                view.extension::<RotationState>().functions.function(view.state(), &view.namespace, arn)
+            let Some(function) = ctx.extension::<RotationState>().functions.function(ctx.state(), &ctx.namespace, arn)
             else {
                 let is_function = validate::is_function_arn(arn);
                 return Err(if is_function {
                     ApiError::new(ErrorCode::AccessDenied, NOT_INVOKED)
                 } else {
-                    no_function_arn(view)
+                    no_function_arn(ctx)
                 });
             };
             // A configuration is tested with a copy of the value, which the cluster makes.
             if function.is_built_in || !request.immediately {
-                may_have_rotated(&**request, secret, &request.token, view)?;
+                may_have_rotated(&**request, secret, &request.token, ctx)?;
             }
         }
         // "That rotation will be reattempted", says the refusal.
-        Ok(taken_up_again(secret, view).map_or(Plan::Propose(command), Plan::Prepare))
+        Ok(taken_up_again(secret, ctx).map_or(Plan::Propose(command), Plan::Prepare))
     }
 
-    fn output(applied: Applied, _: &Self::Request, _: &View<'_>) -> Option<Self::Output> {
+    fn output(applied: Applied, _: &Self::Request, _: &RequestContext<'_>) -> Option<Self::Output> {
         output(applied)
     }
 }
@@ -73,10 +72,10 @@ pub(super) fn may_have_rotated<T: Target>(
     request: &T,
     secret: &Secret,
     token: &VersionId,
-    view: &View<'_>,
+    ctx: &RequestContext<'_>,
 ) -> Result<(), ApiError> {
-    may_have_value_used(Action::RotateSecret, request, Some(secret), view)?;
-    key_of(secret, view.state()).map_or(Ok(()), |key| may_encrypt(key, &secret.arn, token, view))
+    may_have_value_used(Action::RotateSecret, request, Some(secret), ctx)?;
+    key_of(secret, ctx.state()).map_or(Ok(()), |key| may_encrypt(key, &secret.arn, token, ctx))
 }
 
 use_case! {
@@ -86,12 +85,12 @@ use_case! {
 }
 
 impl Write for CancelRotateSecret {
-    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
-        let target = view.live_primary(&request.secret)?.arn.clone();
+    fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        let target = ctx.live_primary(&request.secret)?.arn.clone();
         Ok(Plan::Propose(Command::CancelRotateSecret(state::CancelRotateSecret { target })))
     }
 
-    fn output(applied: Applied, _: &Self::Request, _: &View<'_>) -> Option<Self::Output> {
+    fn output(applied: Applied, _: &Self::Request, _: &RequestContext<'_>) -> Option<Self::Output> {
         output(applied)
     }
 }
@@ -120,8 +119,8 @@ pub(crate) fn describe(secret: &Secret) -> Option<RotationDescription> {
     })
 }
 
-fn no_function_arn(view: &View<'_>) -> ApiError {
-    let region = &view.namespace.region;
+fn no_function_arn(ctx: &RequestContext<'_>) -> ApiError {
+    let region = &ctx.namespace.region;
     let message = format!(
         "Invalid rotation Lambda ARN. Ensure the ARN matches format \
          arn:aws:lambda:{region}:<account>:function:<functionName>."

@@ -24,7 +24,7 @@ use crate::pipeline::caller::{Answer, Caller};
 use crate::pipeline::macros::{no_resource, use_case};
 use crate::pipeline::replicated::Replicated;
 use crate::pipeline::resource_id::SecretTarget;
-use crate::pipeline::{Door, Plan, Read, View, Write};
+use crate::pipeline::{Pipeline, Plan, Read, RequestContext, Write};
 use crate::secrets::may_have_value_used;
 use crate::secrets::targets::CurrentValue;
 use crate::service::Service;
@@ -38,11 +38,11 @@ impl Service {
     ) -> Result<Answer<CreateRotatorOutput>, ApiError> {
         let built_in = input.rotator.as_mut().and_then(|rotator| rotator.built_in.as_mut());
         if let Some(built_in) =
-            built_in.filter(|_| self.door.extension::<RotationState>().allow_loopback.load(Ordering::Relaxed))
+            built_in.filter(|_| self.pipeline.extension::<RotationState>().allow_loopback.load(Ordering::Relaxed))
         {
             allow_loopback(built_in);
         }
-        self.door.write::<CreateRotator>(caller, input).await
+        self.pipeline.write::<CreateRotator>(caller, input).await
     }
 
     /// Has a rotator try the current value of a secret, from this node. Nothing is changed.
@@ -52,7 +52,7 @@ impl Service {
         input: TestRotatorInput,
     ) -> Result<Answer<TestRotatorOutput>, ApiError> {
         let name = input.name.unwrap_or_default();
-        let tested = try_rotator(&self.door, caller, &name, input.secret_id).await?;
+        let tested = try_rotator(&self.pipeline, caller, &name, input.secret_id).await?;
         Ok(Answer { output: TestRotatorOutput { failure: tested.err() }, applied_index: 0, age: None })
     }
 }
@@ -89,8 +89,8 @@ impl Target for TestRotatorRequest {
         Some(&self.secret.given)
     }
 
-    fn object<'v>(&'v self, view: &'v View<'_>) -> Object<'v> {
-        Object::Secret(SecretObject::of(&self.secret, view))
+    fn object<'v>(&'v self, ctx: &'v RequestContext<'_>) -> Object<'v> {
+        Object::Secret(SecretObject::of(&self.secret, ctx))
     }
 }
 
@@ -107,8 +107,8 @@ fn parse_create_rotator(input: CreateRotatorInput, _: &Namespace) -> Result<Crea
 }
 
 impl Write for CreateRotator {
-    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
-        let namespace = namespace_of(request.account, view)?;
+    fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        let namespace = namespace_of(request.account, ctx)?;
         let invalid = |error: Invalid| ApiError::new(ErrorCode::InvalidParameter, sentence(&error.to_string()));
         // Faults of the configuration are found when a rotator is made from it.
         rotators::rotator(&request.config, None).map_err(invalid)?;
@@ -116,9 +116,9 @@ impl Write for CreateRotator {
             // Otherwise a caller could use master secrets that it may not read. Those of a tenant are for the tenant's
             // own rotators, and are not shown.
             let owner = format!(":{}:secret:", namespace.account);
-            let is_tenants = |arn: &&String| namespace.account != view.namespace.account && arn.contains(&owner);
+            let is_tenants = |arn: &&String| namespace.account != ctx.namespace.account && arn.contains(&owner);
             let others = reach.master_secrets.iter().filter(|arn| !is_tenants(arn));
-            others.into_iter().try_for_each(|arn| may_read_master(arn, view))?;
+            others.into_iter().try_for_each(|arn| may_read_master(arn, ctx))?;
         }
         Ok(Plan::Propose(Command::CreateRotator(state::CreateRotator {
             namespace,
@@ -127,8 +127,8 @@ impl Write for CreateRotator {
         })))
     }
 
-    fn output(applied: Applied, request: &Self::Request, view: &View<'_>) -> Option<Self::Output> {
-        let namespace = namespace_of(request.account, view).ok()?;
+    fn output(applied: Applied, request: &Self::Request, ctx: &RequestContext<'_>) -> Option<Self::Output> {
+        let namespace = namespace_of(request.account, ctx).ok()?;
         (applied == Applied::RotatorChanged).then(|| CreateRotatorOutput { arn: arn_of(&namespace, &request.name) })
     }
 }
@@ -140,9 +140,9 @@ use_case! {
 }
 
 impl Read for ListRotators {
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
-        let namespace = namespace_of(request.account, view)?;
-        let rotators = view.state().rotators(&namespace).map(|rotator| listed(rotator)).collect();
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
+        let namespace = namespace_of(request.account, ctx)?;
+        let rotators = ctx.state().rotators(&namespace).map(|rotator| listed(rotator)).collect();
         Ok(ListRotatorsOutput { rotators })
     }
 }
@@ -157,40 +157,40 @@ fn parse_delete_rotator(input: DeleteRotatorInput, _: &Namespace) -> Result<Dele
 }
 
 impl Write for DeleteRotator {
-    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
-        let (namespace, name) = (namespace_of(request.account, view)?, request.name.clone());
+    fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        let (namespace, name) = (namespace_of(request.account, ctx)?, request.name.clone());
         Ok(Plan::Propose(Command::DeleteRotator(state::DeleteRotator { namespace, name })))
     }
 
-    fn output(applied: Applied, _: &Self::Request, _: &View<'_>) -> Option<Self::Output> {
+    fn output(applied: Applied, _: &Self::Request, _: &RequestContext<'_>) -> Option<Self::Output> {
         (applied == Applied::RotatorChanged).then_some(())
     }
 }
 
 /// TestRotator, at the door of any cluster.
 pub(crate) async fn try_rotator<R: Replicated + 'static>(
-    door: &Arc<Door<R>>,
+    pipeline: &Arc<Pipeline<R>>,
     caller: &Caller,
     name: &str,
     secret_id: Option<String>,
 ) -> Result<Result<(), String>, ApiError> {
-    let mut record = door.open_record(Action::TestRotator, caller);
+    let mut record = pipeline.open_record(Action::TestRotator, caller);
     TestRotatorInput { name: Some(name.to_owned()), secret_id: secret_id.clone() }.show(&mut record);
     let result = async {
-        let _turn = door.enter(caller)?;
-        let view = door.view_past_barrier(caller, &mut record).await?;
+        let _turn = pipeline.enter(caller)?;
+        let ctx = pipeline.view_past_barrier(caller, &mut record).await?;
         let request =
-            TestRotatorRequest { secret: crate::pipeline::resource_id::secret_target(secret_id, &view.namespace)? };
-        authorize(&view, Action::TestRotator, &request, &mut record.decision)?;
-        may_read(&request.secret, &view)?;
-        let arn = arn_of(&view.namespace, name);
-        let function = view.extension::<RotationState>().functions.function(view.state(), &view.namespace, &arn);
+            TestRotatorRequest { secret: crate::pipeline::resource_id::secret_target(secret_id, &ctx.namespace)? };
+        authorize(&ctx, Action::TestRotator, &request, &mut record.decision)?;
+        may_read(&request.secret, &ctx)?;
+        let arn = arn_of(&ctx.namespace, name);
+        let function = ctx.extension::<RotationState>().functions.function(ctx.state(), &ctx.namespace, &arn);
         let function = function.ok_or_else(|| no_such_rotator(name))?;
-        let secret = view.live_primary(&request.secret)?;
+        let secret = ctx.live_primary(&request.secret)?;
         let Some(current) = secret.holder(&StagingLabel::Current) else {
             return Ok(Err("the secret has no value".to_owned()));
         };
-        Ok(try_function(door, &function, secret, current).await)
+        Ok(try_function(pipeline, &function, secret, current).await)
     }
     .await;
     record.end(result).await
@@ -198,14 +198,14 @@ pub(crate) async fn try_rotator<R: Replicated + 'static>(
 
 /// Has a function log in with a version of a secret, from this node. Nothing is changed.
 pub(crate) async fn try_function<R: Replicated + 'static>(
-    door: &Arc<Door<R>>,
+    pipeline: &Arc<Pipeline<R>>,
     function: &Function,
     secret: &Secret,
     current: &VersionId,
 ) -> Result<(), String> {
     // An answer that comes after the client has gone is none.
     let timeout = function.timeout.min(limits::REQUEST_DEADLINE);
-    let store = SecretStore::for_trial(door.clone(), secret, current, function);
+    let store = SecretStore::for_trial(pipeline.clone(), secret, current, function);
     let invocation = Invocation { step: Step::TestSecret, secret: secret.arn.clone(), token: current.clone(), timeout };
     match tokio::time::timeout(timeout, function.rotator.invoke(&invocation, &store)).await {
         Ok(answer) => answer.map_err(|failure| failure.message),
@@ -218,29 +218,29 @@ fn account(id: Option<String>) -> Result<Option<AccountId>, ApiError> {
 }
 
 /// The account that rotators are asked about, in the region of the caller. Only the first one knows of others.
-fn namespace_of(account: Option<AccountId>, view: &View<'_>) -> Result<Namespace, ApiError> {
-    let Namespace { account: own, region } = view.namespace.clone();
+fn namespace_of(account: Option<AccountId>, ctx: &RequestContext<'_>) -> Result<Namespace, ApiError> {
+    let Namespace { account: own, region } = ctx.namespace.clone();
     let account = account.unwrap_or(own);
-    let is_seen = account == own || view.state().is_first_account(own) && view.state().is_open(account);
+    let is_seen = account == own || ctx.state().is_first_account(own) && ctx.state().is_open(account);
     let none = || ApiError::new(ErrorCode::ResourceNotFound, format!("There is no account {account}."));
     is_seen.then_some(Namespace { account, region }).ok_or_else(none)
 }
 
 /// Refuses a caller that may not read the value of a secret: a caller that has a rotator log in with the value uses its
 /// rights.
-pub(crate) fn may_read(target: &SecretTarget, view: &View<'_>) -> Result<(), ApiError> {
+pub(crate) fn may_read(target: &SecretTarget, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
     let value = CurrentValue::Named(target);
-    let abroad = view.abroad(Action::GetSecretValue, &value);
-    let view = abroad.as_ref().unwrap_or(view);
-    may_have_value_used(Action::GetSecretValue, &value, view.secret(target).ok().map(Arc::as_ref), view)
+    let abroad = ctx.abroad(Action::GetSecretValue, &value);
+    let ctx = abroad.as_ref().unwrap_or(ctx);
+    may_have_value_used(Action::GetSecretValue, &value, ctx.secret(target).ok().map(Arc::as_ref), ctx)
 }
 
 /// The same for a secret by its ARN, which may be of another region.
-fn may_read_master(arn: &str, view: &View<'_>) -> Result<(), ApiError> {
+fn may_read_master(arn: &str, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
     let region = SecretArn::from_stored(arn).namespace().map(|namespace| namespace.region);
-    let there = region.map(|region| view.in_region(&region));
-    let view = there.as_ref().unwrap_or(view);
-    may_read(&crate::pipeline::resource_id::secret_target(Some(arn.to_owned()), &view.namespace)?, view)
+    let there = region.map(|region| ctx.in_region(&region));
+    let ctx = there.as_ref().unwrap_or(ctx);
+    may_read(&crate::pipeline::resource_id::secret_target(Some(arn.to_owned()), &ctx.namespace)?, ctx)
 }
 
 fn listed(rotator: &RegisteredRotator) -> ListedRotator {

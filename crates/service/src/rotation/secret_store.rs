@@ -16,13 +16,13 @@ use super::functions::Function;
 use crate::pipeline::caller::Caller;
 use crate::pipeline::replicated::Replicated;
 use crate::pipeline::vault::SecretValue;
-use crate::pipeline::{Door, Plan, View};
+use crate::pipeline::{Pipeline, Plan, RequestContext};
 use crate::secrets;
 use crate::secrets::messages::GetRandomPasswordInput;
 
 /// A secret, the version that its rotation makes, and the master secrets.
 pub(crate) struct SecretStore<R> {
-    door: Arc<Door<R>>,
+    pipeline: Arc<Pipeline<R>>,
     /// The term in which this node must lead to change anything; absent for who only tries the rotator.
     term: Option<u64>,
     /// The cluster itself.
@@ -36,15 +36,26 @@ pub(crate) struct SecretStore<R> {
 }
 
 impl<R: Replicated + 'static> SecretStore<R> {
-    pub(super) fn new(door: Arc<Door<R>>, term: u64, secret: &Secret, job: &RotationJob, function: &Function) -> Self {
+    pub(super) fn new(
+        pipeline: Arc<Pipeline<R>>,
+        term: u64,
+        secret: &Secret,
+        job: &RotationJob,
+        function: &Function,
+    ) -> Self {
         let goes_back = job.task == RotationTask::RollBack;
-        Self { term: Some(term), goes_back, ..Self::for_trial(door, secret, &job.token, function) }
+        Self { term: Some(term), goes_back, ..Self::for_trial(pipeline, secret, &job.token, function) }
     }
 
     /// A store for a trial of a rotator with one version. Nothing can be changed through it.
-    pub(crate) fn for_trial(door: Arc<Door<R>>, secret: &Secret, token: &VersionId, function: &Function) -> Self {
+    pub(crate) fn for_trial(
+        pipeline: Arc<Pipeline<R>>,
+        secret: &Secret,
+        token: &VersionId,
+        function: &Function,
+    ) -> Self {
         Self {
-            door,
+            pipeline,
             term: None,
             caller: Caller::cluster(secret.namespace.region.clone()),
             secret: secret.uid,
@@ -68,7 +79,7 @@ impl<R: Replicated + 'static> SecretStore<R> {
     }
 
     async fn published(&self) -> Result<Arc<Published>, Failure> {
-        self.door.replicated.read_barrier(deadline()).await.map_err(no_quorum)
+        self.pipeline.replicated.read_barrier(deadline()).await.map_err(no_quorum)
     }
 
     fn secret_in<'s>(&self, state: &'s State) -> Result<&'s Arc<Secret>, Failure> {
@@ -76,8 +87,8 @@ impl<R: Replicated + 'static> SecretStore<R> {
         secret.ok_or_else(|| Failure::new("the secret is gone, or scheduled for deletion"))
     }
 
-    fn view(&self, published: &Arc<Published>, secret: &Secret) -> View<'_> {
-        self.door.own_view(&self.caller, published.clone(), secret.namespace.clone())
+    fn context(&self, published: &Arc<Published>, secret: &Secret) -> RequestContext<'_> {
+        self.pipeline.own_view(&self.caller, published.clone(), secret.namespace.clone())
     }
 
     fn read(
@@ -86,7 +97,7 @@ impl<R: Replicated + 'static> SecretStore<R> {
         secret: &Secret,
         version: &VersionId,
     ) -> Result<Option<SecretValue>, Failure> {
-        secrets::value_of(secret, version, &self.view(published, secret)).map_err(told)
+        secrets::value_of(secret, version, &self.context(published, secret)).map_err(told)
     }
 
     async fn write(&self, value: SecretValue) -> Result<(), Failure> {
@@ -97,8 +108,8 @@ impl<R: Replicated + 'static> SecretStore<R> {
                 return Ok(());
             }
             let planned = {
-                let view = self.view(&published, secret);
-                secrets::plan_value::<()>(secret, &self.token, &value, &[StagingLabel::Pending], None, &view)
+                let ctx = self.context(&published, secret);
+                secrets::plan_value::<()>(secret, &self.token, &value, &[StagingLabel::Pending], None, &ctx)
                     .map_err(told)?
             };
             let (command, is_all) = match planned {
@@ -122,7 +133,7 @@ impl<R: Replicated + 'static> SecretStore<R> {
             decided_at: published.applied_index,
             command,
         };
-        let receipt = self.door.replicated.propose(proposal, deadline()).await;
+        let receipt = self.pipeline.replicated.propose(proposal, deadline()).await;
         match receipt.map_err(|error| Failure::new(format_args!("the cluster did not take a change: {error}")))?.outcome
         {
             Ok(_) => Ok(true),
@@ -236,7 +247,7 @@ impl<R: Replicated + 'static> Store for SecretStore<R> {
             if !published.state.rotation_job(self.secret).is_some_and(is_it) {
                 return Err(Failure::new("the rotation has been ended"));
             }
-            match self.door.replicated.leading_term() {
+            match self.pipeline.replicated.leading_term() {
                 Some(leading) if leading == term => Ok(()),
                 _ => Err(Failure::new("this node does not lead the cluster any more")),
             }

@@ -6,7 +6,7 @@ use crate::secrets::targets::on_their_secret;
 on_their_secret! {
     CancelRotateSecretRequest;
 
-    RotateSecretRequest: |request, keys, _view| {
+    RotateSecretRequest: |request, keys, _ctx| {
         keys.set_some("secretsmanager:RotationLambdaARN", request.function.as_deref());
         keys.flag("secretsmanager:ModifyRotationRules", !matches!(request.rules, Ok(None)));
         keys.flag("secretsmanager:RotateImmediately", request.immediately);

@@ -7,7 +7,7 @@ use policy::{Kind, Policy};
 use state::{Document, Secret, Version};
 use types::{ApiError, ErrorCode, StagingLabel};
 
-use crate::pipeline::View;
+use crate::pipeline::RequestContext;
 use crate::pipeline::authorize::{Conditions, Object, SecretObject, Target};
 
 /// A secret as a backup has it. Decisions use its ARN, tags and policy, never those of a namesake in the state.
@@ -49,11 +49,11 @@ impl Target for SavedSecret {
         Some(&self.given)
     }
 
-    fn object<'v>(&'v self, _: &'v View<'_>) -> Object<'v> {
+    fn object<'v>(&'v self, _: &'v RequestContext<'_>) -> Object<'v> {
         object(&self.secret, &self.policy)
     }
 
-    fn conditions<'v>(&'v self, keys: &mut Conditions<'_, 'v>, _: &'v View<'_>) {
+    fn conditions<'v>(&'v self, keys: &mut Conditions<'_, 'v>, _: &'v RequestContext<'_>) {
         keys.set("secretsmanager:VersionStage", StagingLabel::Current.as_str());
     }
 }
@@ -71,11 +71,11 @@ impl Target for PlannedSecret {
         Some(self.secret.name.as_str())
     }
 
-    fn object<'v>(&'v self, _: &'v View<'_>) -> Object<'v> {
+    fn object<'v>(&'v self, _: &'v RequestContext<'_>) -> Object<'v> {
         object(&self.secret, &self.policy)
     }
 
-    fn conditions<'v>(&'v self, keys: &mut Conditions<'_, 'v>, _: &'v View<'_>) {
+    fn conditions<'v>(&'v self, keys: &mut Conditions<'_, 'v>, _: &'v RequestContext<'_>) {
         keys.set_some("secretsmanager:BlockPublicPolicy", self.blocks_public_policy.map(|blocks| blocks.to_string()));
     }
 }

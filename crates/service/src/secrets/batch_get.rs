@@ -14,7 +14,7 @@ use super::targets::CurrentValue;
 use super::validate::{self, BatchGetSecretValueRequest, NamedSecret};
 use crate::pipeline::authorize::{Action, Authorized, Target, authorize};
 use crate::pipeline::macros::use_case;
-use crate::pipeline::{Read, View};
+use crate::pipeline::{Read, RequestContext};
 
 /// Steps of opening the longest value.
 const STEPS_PER_VALUE: u64 = 1 << 16;
@@ -26,46 +26,46 @@ use_case! {
 }
 
 /// A secret of a batch by the name that an error gives it, and the view of the account that it is in.
-type Found<'a> = (String, &'a View<'a>, Result<&'a Arc<Secret>, ApiError>);
+type Found<'a> = (String, &'a RequestContext<'a>, Result<&'a Arc<Secret>, ApiError>);
 
 impl Read for BatchGetSecretValue {
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
         let listed: Vec<Arc<Secret>>;
-        let mut abroad: Vec<Option<View<'_>>> = Vec::new();
+        let mut abroad: Vec<Option<RequestContext<'_>>> = Vec::new();
         let mut found: Vec<Found<'_>> = Vec::new();
         let mut next_token = None;
         match &*request {
             BatchGetSecretValueRequest::Named(secrets) => {
                 for secret in secrets {
-                    view.work.pause().await?;
-                    abroad.push(abroad_for(secret, view));
+                    ctx.work.pause().await?;
+                    abroad.push(abroad_for(secret, ctx));
                 }
                 for (secret, abroad) in secrets.iter().zip(&abroad) {
-                    view.work.pause().await?;
-                    let view = abroad.as_ref().unwrap_or(view);
-                    found.push((secret.given.clone(), view, named(secret, view)));
+                    ctx.work.pause().await?;
+                    let ctx = abroad.as_ref().unwrap_or(ctx);
+                    found.push((secret.given.clone(), ctx, named(secret, ctx)));
                 }
             }
             BatchGetSecretValueRequest::Listed(request) => {
                 // Filters tell what is there: AWS asks for both permissions.
-                authorize(view, Action::ListSecrets, request, &mut None)?;
-                (listed, next_token) = page(request, view, Lister::BatchGetSecretValue).await?;
+                authorize(ctx, Action::ListSecrets, request, &mut None)?;
+                (listed, next_token) = page(request, ctx, Lister::BatchGetSecretValue).await?;
                 for secret in &listed {
-                    view.work.pause().await?;
-                    found.push((secret.arn.as_str().to_owned(), view, listed_too(secret, view)));
+                    ctx.work.pause().await?;
+                    found.push((secret.arn.as_str().to_owned(), ctx, listed_too(secret, ctx)));
                 }
             }
         }
 
         let (mut secret_values, mut errors, mut read) = (Vec::new(), Vec::new(), Vec::new());
-        for (secret_id, view, secret) in found {
+        for (secret_id, ctx, secret) in found {
             // Each has a key, whose policy decides too, and a value that has to be opened.
-            view.work.pause().await?;
-            match secret.and_then(|secret| Ok((secret, current(secret, view)?))) {
+            ctx.work.pause().await?;
+            match secret.and_then(|secret| Ok((secret, current(secret, ctx)?))) {
                 Ok((secret, (value, entry))) => {
-                    view.work.steps.take(STEPS_PER_VALUE);
+                    ctx.work.steps.take(STEPS_PER_VALUE);
                     secret_values.push(value);
-                    read.push(view.touch(secret, entry));
+                    read.push(ctx.touch(secret, entry));
                 }
                 Err(error) => errors.push(BatchErrorOutput { secret_id, error }),
             }
@@ -76,27 +76,27 @@ impl Read for BatchGetSecretValue {
 }
 
 /// The view of another account whose secret the caller may read.
-fn abroad_for<'a>(secret: &NamedSecret, view: &View<'a>) -> Option<View<'a>> {
-    view.abroad(Action::GetSecretValue, &CurrentValue::Named(secret.target.as_ref().ok()?))
+fn abroad_for<'a>(secret: &NamedSecret, ctx: &RequestContext<'a>) -> Option<RequestContext<'a>> {
+    ctx.abroad(Action::GetSecretValue, &CurrentValue::Named(secret.target.as_ref().ok()?))
 }
 
 /// A secret by the caller's name for it, if the caller may read it.
-fn named<'a>(secret: &NamedSecret, view: &'a View<'_>) -> Result<&'a Arc<Secret>, ApiError> {
+fn named<'a>(secret: &NamedSecret, ctx: &'a RequestContext<'_>) -> Result<&'a Arc<Secret>, ApiError> {
     let target = secret.target.as_ref().map_err(ApiError::clone)?;
-    may_read(&CurrentValue::Named(target), view)?;
-    view.live_secret(target)
+    may_read(&CurrentValue::Named(target), ctx)?;
+    ctx.live_secret(target)
 }
 
 /// A secret that filters found, if the caller may read it.
-fn listed_too<'a>(secret: &'a Arc<Secret>, view: &View<'_>) -> Result<&'a Arc<Secret>, ApiError> {
-    may_read(&CurrentValue::Found(&secret.arn), view).map(|()| secret)
+fn listed_too<'a>(secret: &'a Arc<Secret>, ctx: &RequestContext<'_>) -> Result<&'a Arc<Secret>, ApiError> {
+    may_read(&CurrentValue::Found(&secret.arn), ctx).map(|()| secret)
 }
 
-fn may_read(value: &CurrentValue<'_>, view: &View<'_>) -> Result<(), ApiError> {
+fn may_read(value: &CurrentValue<'_>, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
     let mut decision = None;
-    let result = authorize(view, Action::GetSecretValue, value, &mut decision).map(drop);
+    let result = authorize(ctx, Action::GetSecretValue, value, &mut decision).map(drop);
     if let (Some(secret), Some(decision)) = (value.resource(), decision) {
-        view.work.keep_decision(secret, decision);
+        ctx.work.keep_decision(secret, decision);
     }
     result
 }

@@ -11,7 +11,7 @@ use super::validate::{self, CreateSecretRequest};
 use crate::pipeline::authorize::{Action, Authorized, also_allowed, may_tag};
 use crate::pipeline::macros::use_case;
 use crate::pipeline::vault::{SealingKeys, VersionOf};
-use crate::pipeline::{Plan, View, Write};
+use crate::pipeline::{Plan, RequestContext, Write};
 
 use_case! {
     /// Makes a secret, with or without a first version.
@@ -22,17 +22,17 @@ use_case! {
 }
 
 impl Write for CreateSecret {
-    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
-        let key = KeyOfSecret::asked(request.kms_key_id.as_deref(), &view.namespace, view)?;
+    fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        let key = KeyOfSecret::asked(request.kms_key_id.as_deref(), &ctx.namespace, ctx)?;
         if request.of_other_account {
             return Err(no_cross_account());
         }
-        may_tag(view, Action::TagResource, &request.tags, &**request)?;
+        may_tag(ctx, Action::TagResource, &request.tags, &**request)?;
         if !request.replicas.regions.is_empty() {
-            also_allowed(view, Action::ReplicateSecretToRegions, &**request)?;
+            also_allowed(ctx, Action::ReplicateSecretToRegions, &**request)?;
         }
-        let replicas = new_replicas(&request.replicas, &request.name, view)?;
-        let keys = key.or_made(&view.namespace, view).and_then(|own| Ok((own, replicas.keys(view)?)));
+        let replicas = new_replicas(&request.replicas, &request.name, ctx)?;
+        let keys = key.or_made(&ctx.namespace, ctx).and_then(|own| Ok((own, replicas.keys(ctx)?)));
         let (own, replica_keys) = match keys {
             Ok(keys) => keys,
             Err(make) => return Ok(Plan::Prepare(*make)),
@@ -40,20 +40,20 @@ impl Write for CreateSecret {
         let keys = SealingKeys { own, replicas: replica_keys };
         let arn = &request.arn;
         if request.kms_key_id.is_some() {
-            may_put_under(own, arn, view)?;
+            may_put_under(own, arn, ctx)?;
         }
         for (_, key) in &keys.replicas {
-            may_put_under(key, arn, view)?;
+            may_put_under(key, arn, ctx)?;
         }
-        let of = VersionOf { namespace: &view.namespace, name: &request.name, arn, version: &request.token };
-        let value = request.value.as_ref().map(|value| seal(&keys, &of, value, view)).transpose()?;
+        let of = VersionOf { namespace: &ctx.namespace, name: &request.name, arn, version: &request.token };
+        let value = request.value.as_ref().map(|value| seal(&keys, &of, value, ctx)).transpose()?;
         Ok(Plan::Propose(Command::CreateSecret(state::CreateSecret {
-            namespace: view.namespace.clone(),
+            namespace: ctx.namespace.clone(),
             name: request.name.clone(),
             token: request.token.clone(),
             description: request.description.clone(),
-            kms_key_id: kms_key_id(own, request.kms_key_id.as_deref(), &view.namespace),
-            key_alias: given_alias(request.kms_key_id.as_deref(), &view.namespace),
+            kms_key_id: kms_key_id(own, request.kms_key_id.as_deref(), &ctx.namespace),
+            key_alias: given_alias(request.kms_key_id.as_deref(), &ctx.namespace),
             tags: request.tags.clone(),
             value,
             arn: arn.clone(),
@@ -61,8 +61,8 @@ impl Write for CreateSecret {
         })))
     }
 
-    fn output(applied: Applied, request: &Self::Request, view: &View<'_>) -> Option<Self::Output> {
-        record_overwritten(&applied, &request.replicas, view);
+    fn output(applied: Applied, request: &Self::Request, ctx: &RequestContext<'_>) -> Option<Self::Output> {
+        record_overwritten(&applied, &request.replicas, ctx);
         let (arn, name, version_id, regions) = match applied {
             Applied::Written { arn, name, version, .. } => (arn, name, version, Vec::new()),
             Applied::Replicated { arn, name, version, regions } => (arn, name, version, regions),

@@ -9,7 +9,7 @@ use std::time::Instant;
 use state::{DateOrder, DateOrdering, SecretDate};
 use types::{ApiError, Namespace, limits};
 
-use crate::pipeline::View;
+use crate::pipeline::RequestContext;
 
 /// Steps of placing one secret.
 const STEPS_PER_PLACE: u64 = 512;
@@ -25,20 +25,20 @@ impl DateOrders {
     ///
     /// # Errors
     /// Those of [`Work::pause`](crate::pipeline::budget::Work::pause).
-    pub(super) async fn order(&self, view: &View<'_>, date: SecretDate) -> Result<DateOrder, ApiError> {
-        let followed = match self.known(&view.namespace, date) {
+    pub(super) async fn order(&self, ctx: &RequestContext<'_>, date: SecretDate) -> Result<DateOrder, ApiError> {
+        let followed = match self.known(&ctx.namespace, date) {
             // More changes than secrets are those of other accounts and regions.
             Some(known) => {
                 let most = known.len().max(FOLLOWED_AT_LEAST);
-                finished(known.following(view.state()), most, view).await?
+                finished(known.following(ctx.state()), most, ctx).await?
             }
             None => None,
         };
         let order = match followed {
             Some(order) => order,
             None => {
-                let begun = DateOrder::of(view.state(), &view.namespace, date);
-                finished(begun, usize::MAX, view).await?.ok_or(types::ErrorCode::InternalService)?
+                let begun = DateOrder::of(ctx.state(), &ctx.namespace, date);
+                finished(begun, usize::MAX, ctx).await?.ok_or(types::ErrorCode::InternalService)?
             }
         };
         self.keep(order.clone());
@@ -85,13 +85,17 @@ fn is_of(order: &DateOrder, namespace: &Namespace, date: SecretDate) -> bool {
 }
 
 /// The finished order; `None` if that takes more than `most` steps.
-async fn finished(mut ordering: DateOrdering<'_>, most: usize, view: &View<'_>) -> Result<Option<DateOrder>, ApiError> {
+async fn finished(
+    mut ordering: DateOrdering<'_>,
+    most: usize,
+    ctx: &RequestContext<'_>,
+) -> Result<Option<DateOrder>, ApiError> {
     let mut left = most;
     while ordering.step() {
         let Some(fewer) = left.checked_sub(1) else { return Ok(None) };
         left = fewer;
-        view.work.steps.take(STEPS_PER_PLACE);
-        view.work.pause().await?;
+        ctx.work.steps.take(STEPS_PER_PLACE);
+        ctx.work.pause().await?;
     }
     Ok(Some(ordering.finish()))
 }

@@ -6,7 +6,7 @@ use key_service::KeyMaterial;
 use state::{Command, CreateKey, EncryptionKey, KeyManager, KeyState, KmsKeyId, Secret, State, Version};
 use types::{AliasName, ApiError, ErrorCode, KeyId, Namespace};
 
-use crate::pipeline::View;
+use crate::pipeline::RequestContext;
 use crate::pipeline::resource_id::{DEFAULT_ALIAS, KeyName, KeyTarget, key_arn};
 use crate::pipeline::vault::{SealingKeys, cannot_encrypt};
 
@@ -32,14 +32,18 @@ impl<'a> KeyOfSecret<'a> {
     ///
     /// # Errors
     /// InvalidParameter when there is no such key or it is disabled, PreconditionNotMet when it is pending deletion.
-    pub(super) fn asked(given: Option<&str>, namespace: &Namespace, view: &'a View<'_>) -> Result<Self, ApiError> {
-        let Some(given) = given.filter(|given| !given.is_empty()) else { return Self::default_of(namespace, view) };
+    pub(super) fn asked(
+        given: Option<&str>,
+        namespace: &Namespace,
+        ctx: &'a RequestContext<'_>,
+    ) -> Result<Self, ApiError> {
+        let Some(given) = given.filter(|given| !given.is_empty()) else { return Self::default_of(namespace, ctx) };
         let found = match own_key(given, namespace) {
             Some(KeyName::Alias(name)) if name.as_str() == DEFAULT_ALIAS => {
-                return Self::default_of(namespace, view);
+                return Self::default_of(namespace, ctx);
             }
-            Some(KeyName::Alias(name)) => view.state().key_of_alias(namespace, &name),
-            Some(KeyName::Id(id)) => view.state().encryption_key(&id),
+            Some(KeyName::Alias(name)) => ctx.state().key_of_alias(namespace, &name),
+            Some(KeyName::Id(id)) => ctx.state().encryption_key(&id),
             None => None,
         };
         let key = found.filter(|key| key.is_found_in(namespace)).ok_or_else(|| no_such_key(given, namespace))?;
@@ -57,30 +61,30 @@ impl<'a> KeyOfSecret<'a> {
     ///
     /// # Errors
     /// EncryptionFailure when it is gone or cannot be used.
-    pub(super) fn of(secret: &Secret, view: &'a View<'_>) -> Result<Self, ApiError> {
+    pub(super) fn of(secret: &Secret, ctx: &'a RequestContext<'_>) -> Result<Self, ApiError> {
         match &secret.kms_key_id {
-            None => Self::default_of(&secret.namespace, view),
-            Some(key) => match customer_key(key, view.state()) {
+            None => Self::default_of(&secret.namespace, ctx),
+            Some(key) => match customer_key(key, ctx.state()) {
                 Some(key) if key.is_enabled() => Ok(Self::Customer(key)),
                 _ => Err(cannot_encrypt()),
             },
         }
     }
 
-    fn default_of(namespace: &Namespace, view: &'a View<'_>) -> Result<Self, ApiError> {
-        view.state().cluster().ok_or(ErrorCode::ServiceUnavailable)?;
-        Ok(default_key(namespace, view.state()).map_or(Self::Missing, Self::Default))
+    fn default_of(namespace: &Namespace, ctx: &'a RequestContext<'_>) -> Result<Self, ApiError> {
+        ctx.state().cluster().ok_or(ErrorCode::ServiceUnavailable)?;
+        Ok(default_key(namespace, ctx.state()).map_or(Self::Missing, Self::Default))
     }
 
     /// The key, or what makes it.
     pub(super) fn or_made(
         self,
         namespace: &Namespace,
-        view: &View<'_>,
+        ctx: &RequestContext<'_>,
     ) -> Result<&'a Arc<EncryptionKey>, Box<Command>> {
         match self {
             Self::Default(key) | Self::Customer(key) => Ok(key),
-            Self::Missing => Err(Box::new(make_default_key(namespace, view))),
+            Self::Missing => Err(Box::new(make_default_key(namespace, ctx))),
         }
     }
 }
@@ -90,12 +94,12 @@ impl<'a> KeyOfSecret<'a> {
 pub(super) fn sealing_keys<'a>(
     own: &'a EncryptionKey,
     secret: &Secret,
-    view: &'a View<'_>,
+    ctx: &'a RequestContext<'_>,
 ) -> Result<SealingKeys<'a>, Box<Command>> {
     let mut replicas = Vec::new();
-    for replica in view.state().replicas_shown(secret) {
-        if let Ok(key) = KeyOfSecret::of(replica, view) {
-            let key = key.or_made(&replica.namespace, view)?;
+    for replica in ctx.state().replicas_shown(secret) {
+        if let Ok(key) = KeyOfSecret::of(replica, ctx) {
+            let key = key.or_made(&replica.namespace, ctx)?;
             replicas.push((replica.namespace.region.clone(), key.as_ref()));
         }
     }
@@ -159,12 +163,12 @@ pub(super) fn listed_id(secret: &Secret, version: &Version, state: &State) -> Op
 }
 
 /// The default key of an account and region that have none yet.
-pub(super) fn make_default_key(namespace: &Namespace, view: &View<'_>) -> Command {
+pub(super) fn make_default_key(namespace: &Namespace, ctx: &RequestContext<'_>) -> Command {
     let key = KeyId(crate::pipeline::request_id::new_uuid());
     Command::CreateKey(CreateKey {
         namespace: namespace.clone(),
         key,
-        material: KeyMaterial::generate(namespace.account, key, 1).seal(view.barrier).into(),
+        material: KeyMaterial::generate(namespace.account, key, 1).seal(ctx.barrier).into(),
         manager: KeyManager::Service,
         alias: AliasName::parse(DEFAULT_ALIAS).ok(),
         description: DEFAULT_KEY_DESCRIPTION.into(),

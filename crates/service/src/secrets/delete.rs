@@ -10,7 +10,7 @@ use crate::pipeline::audit::DeletionEvent;
 use crate::pipeline::authorize::Authorized;
 use crate::pipeline::macros::use_case;
 use crate::pipeline::resource_id::SecretTarget;
-use crate::pipeline::{Plan, View, Write};
+use crate::pipeline::{Plan, RequestContext, Write};
 
 use_case! {
     /// Schedules a secret for deletion, anew where it is scheduled already, or deletes it at once.
@@ -18,14 +18,14 @@ use_case! {
 }
 
 impl Write for DeleteSecret {
-    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
-        let secret = match (view.secret(&request.secret), request.mode) {
+    fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        let secret = match (ctx.secret(&request.secret), request.mode) {
             (Ok(secret), _) => secret,
-            (Err(_), DeleteMode::Force) => return Ok(Plan::Answer(nothing_deleted(&request.secret, view))),
+            (Err(_), DeleteMode::Force) => return Ok(Plan::Answer(nothing_deleted(&request.secret, ctx))),
             (Err(missing), DeleteMode::Window { .. }) => return Err(missing),
         };
-        view.must_be_no_replica(secret)?;
-        let regions = view.state().replication(secret);
+        ctx.must_be_no_replica(secret)?;
+        let regions = ctx.state().replication(secret);
         if !regions.is_empty() {
             let regions: Vec<_> = regions.iter().map(|status| status.region.as_str()).collect();
             let (given, regions) = (&request.secret.given, regions.join(", "));
@@ -36,14 +36,14 @@ impl Write for DeleteSecret {
         Ok(Plan::Propose(Command::DeleteSecret(command)))
     }
 
-    fn output(applied: Applied, request: &Self::Request, view: &View<'_>) -> Option<Self::Output> {
+    fn output(applied: Applied, request: &Self::Request, ctx: &RequestContext<'_>) -> Option<Self::Output> {
         let Applied::Deleted { arn, name, deletion_date } = applied else { return None };
         // The view has the secret as it was before.
-        if let Ok(secret) = view.secret(&request.secret) {
+        if let Ok(secret) = ctx.secret(&request.secret) {
             match request.mode {
-                DeleteMode::Force => view.recording.versions(DeletionEvent::End, secret),
+                DeleteMode::Force => ctx.recording.versions(DeletionEvent::End, secret),
                 DeleteMode::Window { .. } if secret.is_scheduled_for_deletion() => {}
-                DeleteMode::Window { .. } => view.recording.versions(DeletionEvent::Start, secret),
+                DeleteMode::Window { .. } => ctx.recording.versions(DeletionEvent::Start, secret),
             }
         }
         Some(DeleteSecretOutput { arn: arn.to_string(), name: name.to_string(), deletion_date })
@@ -51,10 +51,10 @@ impl Write for DeleteSecret {
 }
 
 /// AWS's answer for the forced deletion of a secret that is not there: success, with an ARN made up.
-fn nothing_deleted(target: &SecretTarget, view: &View<'_>) -> DeleteSecretOutput {
+fn nothing_deleted(target: &SecretTarget, ctx: &RequestContext<'_>) -> DeleteSecretOutput {
     let (arn, name) = match &target.id {
-        SecretId::Name(name) => (new_arn(&view.namespace, name).to_string(), name.to_string()),
+        SecretId::Name(name) => (new_arn(&ctx.namespace, name).to_string(), name.to_string()),
         SecretId::Arn(_) | SecretId::Nowhere => (target.given.clone(), target.given.clone()),
     };
-    DeleteSecretOutput { arn, name, deletion_date: view.now }
+    DeleteSecretOutput { arn, name, deletion_date: ctx.now }
 }

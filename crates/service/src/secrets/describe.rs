@@ -8,7 +8,7 @@ use super::replication;
 use super::validate::{self, DescribeSecretRequest};
 use crate::pipeline::authorize::Authorized;
 use crate::pipeline::macros::use_case;
-use crate::pipeline::{Read, View};
+use crate::pipeline::{Read, RequestContext};
 use crate::rotation::rotate_secret;
 
 use_case! {
@@ -19,10 +19,10 @@ use_case! {
 impl Read for DescribeSecret {
     const MAY_BE_RELAXED: bool = true;
 
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
-        let secret = view.secret(&request.secret)?;
-        let replication_status = replication::describe(&secret.name, view.state().replication(secret));
-        Ok(SecretDescription { replication_status, ..describe(secret, view.state()) })
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
+        let secret = ctx.secret(&request.secret)?;
+        let replication_status = replication::describe(&secret.name, ctx.state().replication(secret));
+        Ok(SecretDescription { replication_status, ..describe(secret, ctx.state()) })
     }
 }
 

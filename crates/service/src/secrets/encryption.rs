@@ -13,7 +13,7 @@ use types::{ApiError, ErrorCode, KeyId, SecretArn, StagingLabel, VersionId};
 
 use super::backed_up::SavedSecret;
 use super::default_key::{customer_key, key_of};
-use crate::pipeline::View;
+use crate::pipeline::RequestContext;
 use crate::pipeline::authorize::{Action, Authorized, Target, authorize, may_use_key};
 use crate::pipeline::vault::{SealingKeys, SecretValue, VersionOf, Wrapped, cannot_decrypt};
 
@@ -30,41 +30,48 @@ pub(super) fn seal(
     keys: &SealingKeys<'_>,
     of: &VersionOf<'_>,
     value: &SecretValue,
-    view: &View<'_>,
+    ctx: &RequestContext<'_>,
 ) -> Result<SealedValue, ApiError> {
-    may_encrypt(keys.own, of.arn, of.version, view)?;
-    view.vault.seal(view.state(), keys, of, value)
+    may_encrypt(keys.own, of.arn, of.version, ctx)?;
+    ctx.vault.seal(ctx.state(), keys, of, value)
 }
 
 /// Opens a version's value, if it has one and the caller may use its key.
 ///
 /// # Errors
 /// AccessDenied; DecryptionFailure.
-pub(super) fn open(secret: &Secret, version: &Version, view: &View<'_>) -> Result<Option<SecretValue>, ApiError> {
+pub(super) fn open(
+    secret: &Secret,
+    version: &Version,
+    ctx: &RequestContext<'_>,
+) -> Result<Option<SecretValue>, ApiError> {
     let Some(sealed) = &version.value else { return Ok(None) };
-    let Some(wrap) = view.state().used_wrap(secret, version) else { return Ok(None) };
-    may_open(secret, version, view)?;
-    let arn = view.state().sealed_under(secret, version);
+    let Some(wrap) = ctx.state().used_wrap(secret, version) else { return Ok(None) };
+    may_open(secret, version, ctx)?;
+    let arn = ctx.state().sealed_under(secret, version);
     let wrapped = Wrapped { arn, version: &version.id, by: wrap.by, wrapped_key: wrap.wrapped_key };
-    view.vault.open(view.state(), &wrapped, sealed.kind, &sealed.ciphertext).map(Some)
+    ctx.vault.open(ctx.state(), &wrapped, sealed.kind, &sealed.ciphertext).map(Some)
 }
 
 /// Opens the value of a version that is in a backup, if the caller may use its key too.
 ///
 /// # Errors
 /// InvalidRequest without a value, AccessDenied, DecryptionFailure.
-pub(crate) fn saved_value(saved: &Authorized<'_, SavedSecret>, view: &View<'_>) -> Result<SecretValue, ApiError> {
+pub(crate) fn saved_value(
+    saved: &Authorized<'_, SavedSecret>,
+    ctx: &RequestContext<'_>,
+) -> Result<SecretValue, ApiError> {
     let no_value = || ApiError::new(ErrorCode::InvalidRequest, "The secret had no value at that time.");
     let (secret, version) = (saved.secret(), saved.current().ok_or_else(no_value)?);
     let sealed = version.value.as_ref().ok_or_else(no_value)?;
-    if view.state().encryption_key(&sealed.key).is_none() {
+    if ctx.state().encryption_key(&sealed.key).is_none() {
         return Err(ApiError::new(ErrorCode::DecryptionFailure, KEY_IS_GONE));
     }
     let arn = version.sealed_under.as_ref().unwrap_or(&secret.arn);
-    may_decrypt(sealed.key, arn, &version.id, view)?;
+    may_decrypt(sealed.key, arn, &version.id, ctx)?;
     let by = sealed.wrapped_by();
     let wrapped = Wrapped { arn, version: &version.id, by, wrapped_key: &sealed.wrapped_key };
-    view.vault.open(view.state(), &wrapped, sealed.kind, &sealed.ciphertext)
+    ctx.vault.open(ctx.state(), &wrapped, sealed.kind, &sealed.ciphertext)
 }
 
 /// Checks that the caller may have the current value of a secret used, by a rotator or any other service of the
@@ -78,14 +85,14 @@ pub(crate) fn may_have_value_used<T: Target>(
     action: Action,
     request: &T,
     secret: Option<&Secret>,
-    view: &View<'_>,
+    ctx: &RequestContext<'_>,
 ) -> Result<(), ApiError> {
-    authorize(view, action, request, &mut None)?;
+    authorize(ctx, action, request, &mut None)?;
     let Some(secret) = secret else { return Ok(()) };
     match secret.holder(&StagingLabel::Current).and_then(|current| secret.version(current)) {
-        Some(entry) if entry.version.value.is_some() => may_open(secret, &entry.version, view),
-        _ => match key_of(secret, view.state()) {
-            Some(key) => may_use_key(view, Action::Decrypt, key, || context(&secret.arn, VALIDATION)),
+        Some(entry) if entry.version.value.is_some() => may_open(secret, &entry.version, ctx),
+        _ => match key_of(secret, ctx.state()) {
+            Some(key) => may_use_key(ctx, Action::Decrypt, key, || context(&secret.arn, VALIDATION)),
             None => Ok(()),
         },
     }
@@ -143,13 +150,13 @@ pub(crate) fn has_same_keys(secret: &Secret, state: &State, since: u64) -> bool 
 
 /// Checks that the caller may use the key that opens a version. If that key is the primary's, the caller also needs the
 /// key that the secret shows.
-fn may_open(secret: &Secret, version: &Version, view: &View<'_>) -> Result<(), ApiError> {
-    let Some(wrap) = view.state().used_wrap(secret, version) else { return Ok(()) };
-    let arn = view.state().sealed_under(secret, version);
+fn may_open(secret: &Secret, version: &Version, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
+    let Some(wrap) = ctx.state().used_wrap(secret, version) else { return Ok(()) };
+    let arn = ctx.state().sealed_under(secret, version);
     if wrap.is_borrowed {
-        may_use_own_key(secret, arn, &version.id, view)?;
+        may_use_own_key(secret, arn, &version.id, ctx)?;
     }
-    may_decrypt(wrap.by.key, arn, &version.id, view)
+    may_decrypt(wrap.by.key, arn, &version.id, ctx)
 }
 
 /// Returns whether the caller may make a data key for a version.
@@ -160,21 +167,26 @@ pub(crate) fn may_encrypt(
     key: &EncryptionKey,
     arn: &SecretArn,
     version: &VersionId,
-    view: &View<'_>,
+    ctx: &RequestContext<'_>,
 ) -> Result<(), ApiError> {
-    may_use_key(view, Action::GenerateDataKey, key, || context(arn, version.as_str()))
+    may_use_key(ctx, Action::GenerateDataKey, key, || context(arn, version.as_str()))
 }
 
 /// The data key of a version under another key, if the version has a value: as it is where that has wrapped it, and
 /// absent where it cannot be opened.
-pub(super) fn under(secret: &Secret, version: &Version, key: &EncryptionKey, view: &View<'_>) -> Option<VersionWrap> {
-    let (state, value) = (view.state(), version.value.as_ref()?);
+pub(super) fn under(
+    secret: &Secret,
+    version: &Version,
+    key: &EncryptionKey,
+    ctx: &RequestContext<'_>,
+) -> Option<VersionWrap> {
+    let (state, value) = (ctx.state(), version.value.as_ref()?);
     let from = value.wrapped_by();
     let arn = state.sealed_under(secret, version);
     let wrapped = Wrapped { arn, version: &version.id, by: from, wrapped_key: &value.wrapped_key };
     let wrapped_key = match from == newest(key) {
         true => Some(value.wrapped_key.clone()),
-        false => view.vault.rewrap(state, &wrapped, key).inspect_err(|unopened| unopened.log(from)).ok(),
+        false => ctx.vault.rewrap(state, &wrapped, key).inspect_err(|unopened| unopened.log(from)).ok(),
     };
     Some(VersionWrap { version: version.id.clone(), from, wrapped_key })
 }
@@ -189,9 +201,9 @@ pub(super) fn newest(key: &EncryptionKey) -> KeyVersion {
 ///
 /// # Errors
 /// AccessDenied.
-pub(super) fn may_put_under(key: &EncryptionKey, arn: &SecretArn, view: &View<'_>) -> Result<(), ApiError> {
+pub(super) fn may_put_under(key: &EncryptionKey, arn: &SecretArn, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
     for action in [Action::GenerateDataKey, Action::Decrypt] {
-        may_use_key(view, action, key, || context(arn, VALIDATION))?;
+        may_use_key(ctx, action, key, || context(arn, VALIDATION))?;
     }
     Ok(())
 }
@@ -201,9 +213,14 @@ pub(super) fn may_put_under(key: &EncryptionKey, arn: &SecretArn, view: &View<'_
 ///
 /// # Errors
 /// AccessDenied.
-pub(super) fn may_decrypt(key: KeyId, arn: &SecretArn, version: &VersionId, view: &View<'_>) -> Result<(), ApiError> {
-    let Some(key) = view.state().encryption_key(&key) else { return Ok(()) };
-    may_use_key(view, Action::Decrypt, key, || context(arn, version.as_str()))
+pub(super) fn may_decrypt(
+    key: KeyId,
+    arn: &SecretArn,
+    version: &VersionId,
+    ctx: &RequestContext<'_>,
+) -> Result<(), ApiError> {
+    let Some(key) = ctx.state().encryption_key(&key) else { return Ok(()) };
+    may_use_key(ctx, Action::Decrypt, key, || context(arn, version.as_str()))
 }
 
 /// Checks that the caller may decrypt with the key that a secret shows. A value that opens by the wrap of another
@@ -215,11 +232,11 @@ pub(super) fn may_use_own_key(
     secret: &Secret,
     arn: &SecretArn,
     version: &VersionId,
-    view: &View<'_>,
+    ctx: &RequestContext<'_>,
 ) -> Result<(), ApiError> {
     let Some(key) = &secret.kms_key_id else { return Ok(()) };
-    match customer_key(key, view.state()) {
-        Some(key) if key.is_enabled() => may_decrypt(key.id, arn, version, view),
+    match customer_key(key, ctx.state()) {
+        Some(key) if key.is_enabled() => may_decrypt(key.id, arn, version, ctx),
         _ => Err(cannot_decrypt()),
     }
 }

@@ -9,7 +9,7 @@ use super::validate::{self, GetSecretValueRequest};
 use crate::pipeline::authorize::Authorized;
 use crate::pipeline::macros::use_case;
 use crate::pipeline::vault::SecretValue;
-use crate::pipeline::{Read, View};
+use crate::pipeline::{Read, RequestContext};
 
 use_case! {
     /// Reads a version's value, by id, by label, or the current one.
@@ -19,8 +19,8 @@ use_case! {
 impl Read for GetSecretValue {
     const MAY_BE_RELAXED: bool = true;
 
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
-        let secret = view.live_secret(&request.secret)?;
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
+        let secret = ctx.live_secret(&request.secret)?;
         let entry = version(secret, request.version_id.as_ref(), request.version_stage.as_ref())?;
         // The placeholder that a rotation begins with is there, but has nothing to read.
         let missing = || match (&request.version_stage, &request.version_id) {
@@ -28,8 +28,8 @@ impl Read for GetSecretValue {
             (Some(stage), _) => no_stage(stage),
             (None, None) => no_stage(&StagingLabel::Current),
         };
-        let output = open(secret, entry, view)?.ok_or_else(missing)?;
-        view.touch(secret, entry).await;
+        let output = open(secret, entry, ctx)?.ok_or_else(missing)?;
+        ctx.touch(secret, entry).await;
         Ok(output)
     }
 }
@@ -40,10 +40,10 @@ impl Read for GetSecretValue {
 /// ResourceNotFound, DecryptionFailure.
 pub(super) fn current<'a>(
     secret: &'a Secret,
-    view: &View<'_>,
+    ctx: &RequestContext<'_>,
 ) -> Result<(GetSecretValueOutput, &'a VersionEntry), ApiError> {
     let entry = version(secret, None, None)?;
-    let output = open(secret, entry, view)?.ok_or_else(|| no_stage(&StagingLabel::Current))?;
+    let output = open(secret, entry, ctx)?.ok_or_else(|| no_stage(&StagingLabel::Current))?;
     Ok((output, entry))
 }
 
@@ -51,15 +51,23 @@ pub(super) fn current<'a>(
 ///
 /// # Errors
 /// AccessDenied, DecryptionFailure.
-pub(crate) fn value_of(secret: &Secret, id: &VersionId, view: &View<'_>) -> Result<Option<SecretValue>, ApiError> {
+pub(crate) fn value_of(
+    secret: &Secret,
+    id: &VersionId,
+    ctx: &RequestContext<'_>,
+) -> Result<Option<SecretValue>, ApiError> {
     let Some(entry) = secret.version(id) else { return Ok(None) };
-    Ok(open(secret, entry, view)?.map(|output| output.value))
+    Ok(open(secret, entry, ctx)?.map(|output| output.value))
 }
 
 /// The version's value, if it has one.
-fn open(secret: &Secret, entry: &VersionEntry, view: &View<'_>) -> Result<Option<GetSecretValueOutput>, ApiError> {
+fn open(
+    secret: &Secret,
+    entry: &VersionEntry,
+    ctx: &RequestContext<'_>,
+) -> Result<Option<GetSecretValueOutput>, ApiError> {
     let version = &entry.version;
-    let Some(value) = encryption::open(secret, version, view)? else { return Ok(None) };
+    let Some(value) = encryption::open(secret, version, ctx)? else { return Ok(None) };
     Ok(Some(GetSecretValueOutput {
         value,
         arn: secret.arn.clone(),

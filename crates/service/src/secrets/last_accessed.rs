@@ -17,7 +17,7 @@ use state::{Access, Applied, Command, Secret, Touch, VersionEntry};
 use tokio::sync::watch;
 use types::{Principal, ProposalId, Timestamp, limits};
 
-use crate::pipeline::View;
+use crate::pipeline::RequestContext;
 use crate::pipeline::replicated::{Propose, Replicated, proposer};
 
 /// A read that may be the first of its day.
@@ -129,7 +129,7 @@ impl Batch {
     }
 }
 
-impl View<'_> {
+impl RequestContext<'_> {
     /// Notes that a version has been read, unless it is known that it was today.
     pub(crate) async fn touch(&self, secret: &Secret, entry: &VersionEntry) {
         let day = self.now.start_of_day();

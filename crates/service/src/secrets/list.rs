@@ -21,7 +21,7 @@ use super::next_token::{Lister, Listing, Position};
 use super::validate::{self, ListSecretsRequest, SortBy};
 use crate::pipeline::authorize::Authorized;
 use crate::pipeline::macros::use_case;
-use crate::pipeline::{Read, View};
+use crate::pipeline::{Read, RequestContext};
 
 /// Steps of looking at one secret, its filters apart.
 const STEPS_PER_SECRET: u64 = 512;
@@ -43,21 +43,21 @@ use_case! {
 impl Read for ListSecrets {
     const MAY_BE_RELAXED: bool = true;
 
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
-        let listing = listing(&request, view, Lister::ListSecrets);
-        let Page { secrets: found, mut ended_at } = walk(&listing, view).await?;
-        let mut secrets: Vec<_> = found.iter().map(|secret| describe(secret, view.state())).collect();
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
+        let listing = listing(&request, ctx, Lister::ListSecrets);
+        let Page { secrets: found, mut ended_at } = walk(&listing, ctx).await?;
+        let mut secrets: Vec<_> = found.iter().map(|secret| describe(secret, ctx.state())).collect();
         let fitting = api::fitting(&secrets, limits::PAGE_BYTES);
         if fitting < secrets.len() {
             secrets.truncate(fitting);
             ended_at = found.get(fitting - 1).map(|secret| Position::of(secret, request.sort_by));
         }
-        Ok(ListSecretsOutput { secrets, next_token: ended_at.map(|position| listing.seal(view.barrier, &position)) })
+        Ok(ListSecretsOutput { secrets, next_token: ended_at.map(|position| listing.seal(ctx.barrier, &position)) })
     }
 }
 
-fn listing<'a>(request: &'a ListSecretsRequest, view: &'a View<'_>, lister: Lister) -> Listing<'a> {
-    Listing { lister, principal: &view.principal, namespace: &view.namespace, request }
+fn listing<'a>(request: &'a ListSecretsRequest, ctx: &'a RequestContext<'_>, lister: Lister) -> Listing<'a> {
+    Listing { lister, principal: &ctx.principal, namespace: &ctx.namespace, request }
 }
 
 /// One page of secrets, and the token of the next one.
@@ -66,30 +66,30 @@ fn listing<'a>(request: &'a ListSecretsRequest, view: &'a View<'_>, lister: List
 /// InvalidNextToken; those of [`Work::pause`](crate::pipeline::budget::Work::pause).
 pub(super) async fn page(
     request: &ListSecretsRequest,
-    view: &View<'_>,
+    ctx: &RequestContext<'_>,
     lister: Lister,
 ) -> Result<(Vec<Arc<Secret>>, Option<String>), ApiError> {
-    let listing = listing(request, view, lister);
-    let page = walk(&listing, view).await?;
-    Ok((page.secrets, page.ended_at.map(|position| listing.seal(view.barrier, &position))))
+    let listing = listing(request, ctx, lister);
+    let page = walk(&listing, ctx).await?;
+    Ok((page.secrets, page.ended_at.map(|position| listing.seal(ctx.barrier, &position))))
 }
 
-async fn walk(listing: &Listing<'_>, view: &View<'_>) -> Result<Page, ApiError> {
+async fn walk(listing: &Listing<'_>, ctx: &RequestContext<'_>) -> Result<Page, ApiError> {
     let request = listing.request;
-    let after = request.next_token.as_deref().map(|token| listing.open(view.barrier, token)).transpose()?;
-    let Some(index) = view.state().namespace(&view.namespace) else {
+    let after = request.next_token.as_deref().map(|token| listing.open(ctx.barrier, token)).transpose()?;
+    let Some(index) = ctx.state().namespace(&ctx.namespace) else {
         return Ok(Page { secrets: Vec::new(), ended_at: None });
     };
-    let are_few = request.sort_by != SortBy::Name && are_few(index, request, view);
+    let are_few = request.sort_by != SortBy::Name && are_few(index, request, ctx);
     let by_date = match date(request.sort_by) {
         Some(date) if !are_few && index.by_creation.len() > FEW => {
-            Some(view.extension::<DateOrders>().order(view, date).await?)
+            Some(ctx.extension::<DateOrders>().order(ctx, date).await?)
         }
         _ => None,
     };
-    let left = view.work.steps.left();
+    let left = ctx.work.steps.left();
     let enough = left - left / PART_OF_A_PAGE;
-    let mut scan = Scan { view, request, filters: Filters::new(&request.filters), looked_at: 0, enough };
+    let mut scan = Scan { ctx, request, filters: Filters::new(&request.filters), looked_at: 0, enough };
     match (request.sort_by, &by_date) {
         (SortBy::Name, _) => scan.walk(by_name(index, request, after)).await,
         (SortBy::CreatedDate, _) if !are_few => scan.walk(by_creation(index, request, after)).await,
@@ -107,7 +107,7 @@ struct Page {
 type Candidates<'a> = Box<dyn Iterator<Item = SecretUid> + Send + 'a>;
 
 struct Scan<'a> {
-    view: &'a View<'a>,
+    ctx: &'a RequestContext<'a>,
     request: &'a ListSecretsRequest,
     filters: Filters<'a>,
     looked_at: usize,
@@ -176,33 +176,33 @@ impl<'a> Scan<'a> {
     }
 
     fn has_looked_at_enough(&self) -> bool {
-        self.looked_at >= limits::LIST_SCAN_ENTRIES || self.view.work.steps.left() <= self.enough
+        self.looked_at >= limits::LIST_SCAN_ENTRIES || self.ctx.work.steps.left() <= self.enough
     }
 
     /// The secret, after others had their turn.
     async fn look_at(&mut self, uid: SecretUid) -> Result<Option<&'a Arc<Secret>>, ApiError> {
         self.looked_at += 1;
-        self.view.work.steps.take(STEPS_PER_SECRET);
-        self.view.work.pause().await?;
-        Ok(self.view.state().secret(uid))
+        self.ctx.work.steps.take(STEPS_PER_SECRET);
+        self.ctx.work.pause().await?;
+        Ok(self.ctx.state().secret(uid))
     }
 
     async fn is_listed(&self, secret: &Secret) -> Result<bool, ApiError> {
         if secret.is_scheduled_for_deletion() && !self.request.include_planned_deletion {
             return Ok(false);
         }
-        self.filters.match_secret(secret, self.view.state().primary_region(secret), &self.view.work).await
+        self.filters.match_secret(secret, self.ctx.state().primary_region(secret), &self.ctx.work).await
     }
 }
 
 /// Returns whether few names have the prefix that the filters ask for. Then it is less work to look at all of them than
 /// to find a page of them in the order of creation.
-fn are_few(index: &NamespaceIndex, request: &ListSecretsRequest, view: &View<'_>) -> bool {
+fn are_few(index: &NamespaceIndex, request: &ListSecretsRequest, ctx: &RequestContext<'_>) -> bool {
     if name_prefix(&request.filters).is_none() {
         return false;
     }
     let few = index.by_name.len().saturating_mul(request.max_results).isqrt();
-    view.work.steps.take(STEPS_PER_NAME * few as u64);
+    ctx.work.steps.take(STEPS_PER_NAME * few as u64);
     by_name(index, request, None).nth(few).is_none()
 }
 

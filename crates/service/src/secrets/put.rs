@@ -12,7 +12,7 @@ use crate::pipeline::authorize::Authorized;
 use crate::pipeline::macros::use_case;
 use crate::pipeline::resource_id::SecretTarget;
 use crate::pipeline::vault::{SecretValue, VersionOf};
-use crate::pipeline::{Plan, View, Write};
+use crate::pipeline::{Plan, RequestContext, Write};
 
 /// Plans a value for a version of a secret.
 ///
@@ -24,10 +24,10 @@ pub(crate) fn plan_value<T>(
     value: &SecretValue,
     stages: &[StagingLabel],
     expected_current: Option<VersionId>,
-    view: &View<'_>,
+    ctx: &RequestContext<'_>,
 ) -> Result<Plan<T>, ApiError> {
-    let key = KeyOfSecret::of(secret, view)?.or_made(&secret.namespace, view);
-    let keys = match key.and_then(|key| sealing_keys(key, secret, view)) {
+    let key = KeyOfSecret::of(secret, ctx)?.or_made(&secret.namespace, ctx);
+    let keys = match key.and_then(|key| sealing_keys(key, secret, ctx)) {
         Ok(keys) => keys,
         Err(make) => return Ok(Plan::Prepare(*make)),
     };
@@ -36,7 +36,7 @@ pub(crate) fn plan_value<T>(
     Ok(Plan::Propose(Command::PutSecretValue(state::PutSecretValue {
         target: secret.arn.clone(),
         token: token.clone(),
-        value: seal(&keys, &of, value, view)?,
+        value: seal(&keys, &of, value, ctx)?,
         stages: stages.to_vec(),
         expected_current,
     })))
@@ -44,8 +44,8 @@ pub(crate) fn plan_value<T>(
 
 /// Tells a caller whose version was refused by the quota when the secret takes the next one, and how to have it take
 /// more. Other refusals stay as they are.
-pub(super) fn with_remedy(refusal: ApiError, target: &SecretTarget, view: &View<'_>) -> ApiError {
-    let from = view.secret(target).ok().and_then(|secret| view.state().takes_version_from(secret, &refusal));
+pub(super) fn with_remedy(refusal: ApiError, target: &SecretTarget, ctx: &RequestContext<'_>) -> ApiError {
+    let from = ctx.secret(target).ok().and_then(|secret| ctx.state().takes_version_from(secret, &refusal));
     let from = from.and_then(|from| i64::try_from(from.as_millis()).ok());
     let Some(from) = from.and_then(|from| Timestamp::from_millisecond(from).ok()) else { return refusal };
     // The next whole second.
@@ -69,18 +69,18 @@ use_case! {
 }
 
 impl Write for PutSecretValue {
-    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
-        let secret = view.live_primary(&request.secret)?;
+    fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        let secret = ctx.live_primary(&request.secret)?;
         let value = request.value.as_ref().map_err(ApiError::clone)?;
-        plan_value(secret, &request.token, value, &request.stages, request.expected_current.clone(), view)
+        plan_value(secret, &request.token, value, &request.stages, request.expected_current.clone(), ctx)
     }
 
-    fn output(applied: Applied, _: &Self::Request, _: &View<'_>) -> Option<Self::Output> {
+    fn output(applied: Applied, _: &Self::Request, _: &RequestContext<'_>) -> Option<Self::Output> {
         let Applied::Written { arn, name, version: Some(version_id), stages } = applied else { return None };
         Some(PutSecretValueOutput { arn, name, version_id, version_stages: stages })
     }
 
-    fn refused(refusal: ApiError, request: &Self::Request, view: &View<'_>) -> ApiError {
-        with_remedy(refusal, &request.secret, view)
+    fn refused(refusal: ApiError, request: &Self::Request, ctx: &RequestContext<'_>) -> ApiError {
+        with_remedy(refusal, &request.secret, ctx)
     }
 }

@@ -7,7 +7,7 @@ use super::messages::{GetRandomPasswordInput, GetRandomPasswordOutput};
 use super::validate::{self, GetRandomPasswordRequest};
 use crate::pipeline::authorize::Authorized;
 use crate::pipeline::macros::use_case;
-use crate::pipeline::{Read, View};
+use crate::pipeline::{Read, RequestContext};
 
 use_case! {
     /// Makes a password, which is kept nowhere.
@@ -16,7 +16,7 @@ use_case! {
 }
 
 impl Read for GetRandomPassword {
-    async fn act(request: Authorized<'_, Self::Request>, _: &View<'_>) -> Result<Self::Output, ApiError> {
+    async fn act(request: Authorized<'_, Self::Request>, _: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
         Ok(GetRandomPasswordOutput { random_password: password(&request, &mut Draws::default()) })
     }
 }

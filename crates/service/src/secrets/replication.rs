@@ -28,7 +28,7 @@ use crate::pipeline::authorize::{Authorized, may_overwrite};
 use crate::pipeline::macros::use_case;
 use crate::pipeline::resource_id::DEFAULT_ALIAS;
 use crate::pipeline::vault::{Vault, Wrapped, cannot_decrypt};
-use crate::pipeline::{Plan, Read, View, Write};
+use crate::pipeline::{Plan, Read, RequestContext, Write};
 
 const TOO_MANY_WRAPS: &str =
     "The secret has too many versions to be replicated to so many regions at once. Name fewer.";
@@ -43,31 +43,31 @@ use_case! {
 }
 
 impl Write for ReplicateSecretToRegions {
-    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
-        let secret = view.live_primary(&request.secret)?;
-        let mut replicas = new_replicas(&request.replicas, &secret.name, view)?;
-        let keys = match replicas.keys(view) {
+    fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        let secret = ctx.live_primary(&request.secret)?;
+        let mut replicas = new_replicas(&request.replicas, &secret.name, ctx)?;
+        let keys = match replicas.keys(ctx) {
             Ok(keys) => keys,
             Err(make) => return Ok(Plan::Prepare(*make)),
         };
         must_fit(secret.versions.len(), keys.len())?;
-        may_wrap_for(&keys, secret, view)?;
-        let in_sync: Vec<_> = view.state().replicas_shown(secret).collect();
+        may_wrap_for(&keys, secret, ctx)?;
+        let in_sync: Vec<_> = ctx.state().replicas_shown(secret).collect();
         let there = |to: &NewReplica<'_>| in_sync.iter().find(|replica| replica.namespace.region == to.region);
         // If the request names no key, an existing replica stays as it is.
         replicas.replicas.retain(|to| to.given.is_some() || there(to).is_none());
         let leaves = |to: &NewReplica<'_>| there(to).filter(|replica| replica.kms_key_id != to.kms_key_id());
         let add = replicas.into_command(|to| match (to.key, leaves(to)) {
-            (ReplicaKey::Found(key), Some(replica)) => other_wraps(replica, secret, key, view).map(Some),
-            (ReplicaKey::Found(key), None) if there(to).is_none() => Ok(Some(wraps(secret, key, view))),
+            (ReplicaKey::Found(key), Some(replica)) => other_wraps(replica, secret, key, ctx).map(Some),
+            (ReplicaKey::Found(key), None) if there(to).is_none() => Ok(Some(wraps(secret, key, ctx))),
             _ => Ok(None),
         })?;
         let target = secret.arn.clone();
         Ok(Plan::Propose(Command::ReplicateSecretToRegions(state::ReplicateSecretToRegions { target, add })))
     }
 
-    fn output(applied: Applied, request: &Self::Request, view: &View<'_>) -> Option<Self::Output> {
-        record_overwritten(&applied, &request.replicas, view);
+    fn output(applied: Applied, request: &Self::Request, ctx: &RequestContext<'_>) -> Option<Self::Output> {
+        record_overwritten(&applied, &request.replicas, ctx);
         output(applied)
     }
 }
@@ -79,12 +79,12 @@ use_case! {
 }
 
 impl Write for RemoveRegionsFromReplication {
-    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
-        let primary = view.live_primary(&request.secret)?;
+    fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        let primary = ctx.live_primary(&request.secret)?;
         let (target, regions) = (primary.arn.clone(), request.regions.clone());
-        let known = view.state().replication(primary);
+        let known = ctx.state().replication(primary);
         // A replica can be removed from a region that the cluster no longer serves.
-        let is_known = |region| view.regions.contains(region) || known.iter().any(|there| there.region == *region);
+        let is_known = |region| ctx.regions.contains(region) || known.iter().any(|there| there.region == *region);
         if !regions.iter().all(is_known) {
             return Err(bad_replica_region());
         }
@@ -92,7 +92,7 @@ impl Write for RemoveRegionsFromReplication {
         Ok(Plan::Propose(Command::RemoveRegionsFromReplication(command)))
     }
 
-    fn output(applied: Applied, _: &Self::Request, _: &View<'_>) -> Option<Self::Output> {
+    fn output(applied: Applied, _: &Self::Request, _: &RequestContext<'_>) -> Option<Self::Output> {
         output(applied)
     }
 }
@@ -104,24 +104,24 @@ use_case! {
 }
 
 impl Write for StopReplicationToReplica {
-    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
-        let secret = view.live_secret(&request.secret)?;
+    fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        let secret = ctx.live_secret(&request.secret)?;
         // The replica gets its missing wraps from the primary now or never.
-        if let Some(command) = missing_wraps(secret, view.state(), view.vault) {
+        if let Some(command) = missing_wraps(secret, ctx.state(), ctx.vault) {
             return Ok(Plan::Prepare(Command::WrapForReplica(command)));
         }
-        let can_use_key = || key_of(secret, view.state()).is_some_and(|key| key.is_enabled());
-        if view.state().lacks_wraps(secret) && !can_use_key() {
+        let can_use_key = || key_of(secret, ctx.state()).is_some_and(|key| key.is_enabled());
+        if ctx.state().lacks_wraps(secret) && !can_use_key() {
             return Err(ApiError::new(ErrorCode::InvalidRequest, NO_KEY_TO_STAND_ALONE));
         }
-        if view.state().borrowed_versions(secret).any(|entry| secret.is_labelled(&entry.version.id)) {
+        if ctx.state().borrowed_versions(secret).any(|entry| secret.is_labelled(&entry.version.id)) {
             return Err(ApiError::new(ErrorCode::InvalidRequest, NO_VALUES_TO_STAND_ALONE));
         }
         let target = secret.arn.clone();
         Ok(Plan::Propose(Command::StopReplicationToReplica(state::StopReplicationToReplica { target })))
     }
 
-    fn output(applied: Applied, _: &Self::Request, _: &View<'_>) -> Option<Self::Output> {
+    fn output(applied: Applied, _: &Self::Request, _: &RequestContext<'_>) -> Option<Self::Output> {
         let Applied::Written { arn, .. } = applied else { return None };
         Some(StopReplicationToReplicaOutput { arn })
     }
@@ -137,15 +137,15 @@ use_case! {
 }
 
 impl Read for AssociateCrossAccountReplica {
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
-        view.live_primary(&request.secret)?;
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
+        ctx.live_primary(&request.secret)?;
         Err(no_cross_account())
     }
 }
 
 impl Read for DisassociateCrossAccountReplica {
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
-        view.live_primary(&request.secret)?;
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
+        ctx.live_primary(&request.secret)?;
         Err(no_cross_account())
     }
 }
@@ -201,16 +201,16 @@ impl NewReplica<'_> {
 pub(super) fn new_replicas<'a>(
     asked: &'a AskedReplicas,
     name: &SecretName,
-    view: &'a View<'_>,
+    ctx: &'a RequestContext<'_>,
 ) -> Result<NewReplicas<'a>, ApiError> {
-    let force = asked.force.then(|| replaced(asked, name, view)).transpose()?;
+    let force = asked.force.then(|| replaced(asked, name, ctx)).transpose()?;
     let mut replicas = Vec::new();
     for asked in &asked.regions {
-        let is_elsewhere = |region: &&Region| **region != view.namespace.region && view.regions.contains(region);
+        let is_elsewhere = |region: &&Region| **region != ctx.namespace.region && ctx.regions.contains(region);
         let region = asked.region.as_ref().filter(is_elsewhere).ok_or_else(bad_replica_region)?.clone();
-        let there = Namespace { region: region.clone(), ..view.namespace };
+        let there = Namespace { region: region.clone(), ..ctx.namespace };
         let given = asked.kms_key_id.as_deref();
-        let key = match KeyOfSecret::asked(given, &there, view) {
+        let key = match KeyOfSecret::asked(given, &there, ctx) {
             Ok(KeyOfSecret::Customer(key) | KeyOfSecret::Default(key)) => ReplicaKey::Found(key),
             Ok(KeyOfSecret::Missing) => ReplicaKey::Missing,
             Err(error) if error.code == ErrorCode::ServiceUnavailable => return Err(error),
@@ -226,10 +226,10 @@ pub(super) fn new_replicas<'a>(
 ///
 /// # Errors
 /// AccessDenied when the caller may not delete one of them.
-fn replaced(asked: &AskedReplicas, name: &SecretName, view: &View<'_>) -> Result<Vec<SecretArn>, ApiError> {
+fn replaced(asked: &AskedReplicas, name: &SecretName, ctx: &RequestContext<'_>) -> Result<Vec<SecretArn>, ApiError> {
     let mut replaced = Vec::new();
     for region in asked.regions.iter().filter_map(|asked| asked.region.as_ref()) {
-        let there = view.in_region(region);
+        let there = ctx.in_region(region);
         let named = there.state().secret_named(&there.namespace, name);
         // A replica never gives way.
         if let Some(secret) = named.filter(|secret| !there.state().is_replica(secret)) {
@@ -240,26 +240,25 @@ fn replaced(asked: &AskedReplicas, name: &SecretName, view: &View<'_>) -> Result
     Ok(replaced)
 }
 
-/// Records the deletion of the secrets that forced replicas have replaced. `view` has the state before the change.
-pub(super) fn record_overwritten(applied: &Applied, asked: &AskedReplicas, view: &View<'_>) {
+/// Records the deletion of the secrets that forced replicas have replaced. `ctx` has the state before the change.
+pub(super) fn record_overwritten(applied: &Applied, asked: &AskedReplicas, ctx: &RequestContext<'_>) {
     let (true, Applied::Replicated { name, regions, .. }) = (asked.force, applied) else { return };
     for replica in regions.iter().filter(|replica| matches!(replica.status, ReplicaStatus::InSync)) {
-        let there = Namespace { region: replica.region.clone(), ..view.namespace };
-        if let Some(secret) = view.state().secret_named(&there, name).filter(|secret| !view.state().is_replica(secret))
-        {
-            view.recording.versions(DeletionEvent::End, secret);
+        let there = Namespace { region: replica.region.clone(), ..ctx.namespace };
+        if let Some(secret) = ctx.state().secret_named(&there, name).filter(|secret| !ctx.state().is_replica(secret)) {
+            ctx.recording.versions(DeletionEvent::End, secret);
         }
     }
 }
 
 impl<'a> NewReplicas<'a> {
     /// The keys by region, as far as there are any, or what makes the first default one that is missing.
-    pub(super) fn keys(&self, view: &View<'_>) -> Result<Vec<(Region, &'a EncryptionKey)>, Box<Command>> {
+    pub(super) fn keys(&self, ctx: &RequestContext<'_>) -> Result<Vec<(Region, &'a EncryptionKey)>, Box<Command>> {
         let key = |replica: &NewReplica<'a>| match replica.key {
             ReplicaKey::Found(key) => Some(Ok((replica.region.clone(), key.as_ref()))),
             ReplicaKey::Missing => {
-                let there = Namespace { region: replica.region.clone(), ..view.namespace };
-                Some(Err(Box::new(make_default_key(&there, view))))
+                let there = Namespace { region: replica.region.clone(), ..ctx.namespace };
+                Some(Err(Box::new(make_default_key(&there, ctx))))
             }
             ReplicaKey::Unusable => None,
         };
@@ -302,19 +301,19 @@ fn must_fit(versions: usize, regions: usize) -> Result<(), ApiError> {
 ///
 /// # Errors
 /// AccessDenied.
-fn may_wrap_for(keys: &[(Region, &EncryptionKey)], secret: &Secret, view: &View<'_>) -> Result<(), ApiError> {
+fn may_wrap_for(keys: &[(Region, &EncryptionKey)], secret: &Secret, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
     for version in secret.versions.iter().map(|entry| &entry.version) {
         let Some(value) = &version.value else { continue };
-        let arn = view.state().sealed_under(secret, version);
-        may_decrypt(value.key, arn, &version.id, view)?;
-        keys.iter().try_for_each(|(_, key)| may_encrypt(key, arn, &version.id, view))?;
+        let arn = ctx.state().sealed_under(secret, version);
+        may_decrypt(value.key, arn, &version.id, ctx)?;
+        keys.iter().try_for_each(|(_, key)| may_encrypt(key, arn, &version.id, ctx))?;
     }
     Ok(())
 }
 
 /// All versions of a secret that have values under the key of a new replica.
-fn wraps(secret: &Secret, key: &EncryptionKey, view: &View<'_>) -> VersionWraps {
-    let wrap = |entry: &VersionEntry| under(secret, &entry.version, key, view);
+fn wraps(secret: &Secret, key: &EncryptionKey, ctx: &RequestContext<'_>) -> VersionWraps {
+    let wrap = |entry: &VersionEntry| under(secret, &entry.version, key, ctx);
     VersionWraps { by: newest(key), versions: secret.versions.iter().filter_map(wrap).collect() }
 }
 
@@ -326,20 +325,20 @@ fn other_wraps(
     replica: &Secret,
     primary: &Secret,
     key: &EncryptionKey,
-    view: &View<'_>,
+    ctx: &RequestContext<'_>,
 ) -> Result<VersionWraps, ApiError> {
-    let state = view.state();
+    let state = ctx.state();
     let has_lost_its_key = replica.kms_key_id.as_ref().is_some_and(|key| customer_key(key, state).is_none());
     for version in replica.versions.iter().map(|entry| &entry.version) {
         let Some(value) = &version.value else { continue };
         let arn = state.sealed_under(replica, version);
         match has_lost_its_key {
             // The replica has lost its key, so the values are those of the primary.
-            true => may_decrypt(value.key, arn, &version.id, view)?,
-            false => may_use_own_key(replica, arn, &version.id, view)?,
+            true => may_decrypt(value.key, arn, &version.id, ctx)?,
+            false => may_use_own_key(replica, arn, &version.id, ctx)?,
         }
     }
-    let wraps = wraps(primary, key, view);
+    let wraps = wraps(primary, key, ctx);
     let opened_by =
         |version: &VersionId| state.used_wrap(replica, &replica.version(version)?.version).map(|wrap| wrap.by.key);
     // A version that no key opens any more is no loss. A version without a label gets its wrap when it can be opened.
@@ -354,20 +353,20 @@ fn other_wraps(
 ///
 /// # Errors
 /// Those of a key that cannot be used; AccessDenied when the caller may not use the old one and the new one.
-pub(super) fn under_other_key<T>(replica: &Secret, given: &str, view: &View<'_>) -> Result<Plan<T>, ApiError> {
+pub(super) fn under_other_key<T>(replica: &Secret, given: &str, ctx: &RequestContext<'_>) -> Result<Plan<T>, ApiError> {
     let there = &replica.namespace;
-    let key = match KeyOfSecret::asked(Some(given), there, view)?.or_made(there, view) {
+    let key = match KeyOfSecret::asked(Some(given), there, ctx)?.or_made(there, ctx) {
         Ok(key) => key,
         Err(make) => return Ok(Plan::Prepare(*make)),
     };
-    may_put_under(key, &replica.arn, view)?;
-    let primary = view.state().primary(replica).ok_or_else(ApiError::secret_not_found)?;
+    may_put_under(key, &replica.arn, ctx)?;
+    let primary = ctx.state().primary(replica).ok_or_else(ApiError::secret_not_found)?;
     must_fit(primary.versions.len(), 1)?;
     let region = ReplicaRegion {
         region: there.region.clone(),
         kms_key_id: kms_key_id(key, Some(given), there),
         key_alias: given_alias(Some(given), there),
-        wraps: Some(other_wraps(replica, primary, key, view)?),
+        wraps: Some(other_wraps(replica, primary, key, ctx)?),
         lacks_key: false,
     };
     let add = AddReplicas { regions: vec![region], force: None };

@@ -17,7 +17,7 @@ use super::validate::{
 use crate::iam::principals::missing_principal;
 use crate::pipeline::authorize::{Action, Authorized, authorize, locks_out};
 use crate::pipeline::macros::use_case;
-use crate::pipeline::{Plan, Read, View, Write};
+use crate::pipeline::{Plan, Read, RequestContext, Write};
 
 const ONE_POLICY: &str = "A secret has one policy, whose name is default. The PolicyName must be default.";
 const NO_SUCH_POLICY: &str = "Secrets Manager can't find the specified resource policy.";
@@ -34,28 +34,28 @@ use_case! {
 }
 
 impl Write for PutResourcePolicy {
-    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
-        let target = view.live_primary(&request.secret)?.arn.clone();
+    fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        let target = ctx.live_primary(&request.secret)?.arn.clone();
         must_be_default(request.is_default)?;
         let read = request.policy.as_ref().map_err(ApiError::clone)?;
         if request.block_public_policy && read.policy.grants_public_access() {
             return Err(ApiError::new(ErrorCode::PublicPolicy, PUBLIC));
         }
-        if let Some(id) = view.state().gone_principal(&read.policy) {
+        if let Some(id) = ctx.state().gone_principal(&read.policy) {
             let text = format!("This resource policy contains an unsupported principal: {id} is gone.");
             return Err(ApiError::new(ErrorCode::MalformedPolicyDocument, text));
         }
-        if locks_out(view, &request.secret, &read.policy) {
+        if locks_out(ctx, &request.secret, &read.policy) {
             return Err(ApiError::new(ErrorCode::InvalidParameter, LOCKS_OUT));
         }
-        if let Some(missing) = missing_principal(&read.text, &read.policy, view) {
+        if let Some(missing) = missing_principal(&read.text, &read.policy, ctx) {
             return Err(validate::malformed(&missing));
         }
         let policy = read.text.clone();
         Ok(Plan::Propose(Command::PutResourcePolicy(state::PutResourcePolicy { target, policy })))
     }
 
-    fn output(applied: Applied, _: &Self::Request, _: &View<'_>) -> Option<Self::Output> {
+    fn output(applied: Applied, _: &Self::Request, _: &RequestContext<'_>) -> Option<Self::Output> {
         output(applied)
     }
 }
@@ -69,15 +69,15 @@ use_case! {
 }
 
 impl Read for GetResourcePolicy {
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
-        let secret = view.live_secret(&request.secret)?;
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
+        let secret = ctx.live_secret(&request.secret)?;
         if !request.is_default {
             return Err(ApiError::new(ErrorCode::ResourceNotFound, NO_SUCH_POLICY));
         }
         Ok(GetResourcePolicyOutput {
             arn: secret.arn.clone(),
             name: secret.name.clone(),
-            resource_policy: view.state().shown_resource_policy(secret),
+            resource_policy: ctx.state().shown_resource_policy(secret),
         })
     }
 }
@@ -89,13 +89,13 @@ use_case! {
 }
 
 impl Write for DeleteResourcePolicy {
-    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
-        let target = view.live_primary(&request.secret)?.arn.clone();
+    fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        let target = ctx.live_primary(&request.secret)?.arn.clone();
         must_be_default(request.is_default)?;
         Ok(Plan::Propose(Command::DeleteResourcePolicy(state::DeleteResourcePolicy { target })))
     }
 
-    fn output(applied: Applied, _: &Self::Request, _: &View<'_>) -> Option<Self::Output> {
+    fn output(applied: Applied, _: &Self::Request, _: &RequestContext<'_>) -> Option<Self::Output> {
         output(applied)
     }
 }
@@ -107,13 +107,13 @@ use_case! {
 }
 
 impl Read for ValidateResourcePolicy {
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
         // AWS asks for both permissions.
-        authorize(view, Action::PutResourcePolicy, &*request, &mut None)?;
+        authorize(ctx, Action::PutResourcePolicy, &*request, &mut None)?;
         let policy = &request.policy.as_ref().map_err(ApiError::clone)?.policy;
         let findings = [
             policy.grants_public_access().then_some(PUBLIC_ACCESS),
-            request.secret.as_ref().is_some_and(|secret| locks_out(view, secret, policy)).then_some(LOCK_OUT),
+            request.secret.as_ref().is_some_and(|secret| locks_out(ctx, secret, policy)).then_some(LOCK_OUT),
         ];
         Ok(ValidateResourcePolicyOutput { validation_errors: findings.into_iter().flatten().collect() })
     }
@@ -126,13 +126,13 @@ use_case! {
 }
 
 impl Read for ListResourcePolicies {
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
-        let secret = view.live_secret(&request.secret)?;
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
+        let secret = ctx.live_secret(&request.secret)?;
         if request.goes_on {
             // No listing is longer than a page, so no token was ever given.
             return Err(ApiError::new(ErrorCode::InvalidNextToken, NO_SUCH_PAGE));
         }
-        let policy = view.state().resource_policy(secret);
+        let policy = ctx.state().resource_policy(secret);
         Ok(ListResourcePoliciesOutput { policy_names: policy.map(|_| DEFAULT_POLICY_NAME).into_iter().collect() })
     }
 }

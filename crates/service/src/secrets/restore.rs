@@ -10,7 +10,7 @@ use crate::pipeline::authorize::Authorized;
 use crate::pipeline::macros::use_case;
 use crate::pipeline::resource_id::{SecretTarget, take_secret_id, target};
 use crate::pipeline::validate::Constraints;
-use crate::pipeline::{Plan, View, Write};
+use crate::pipeline::{Plan, RequestContext, Write};
 
 /// RestoreSecret, parsed.
 #[derive(Debug)]
@@ -35,17 +35,17 @@ fn parse_restore_secret(input: RestoreSecretInput, namespace: &Namespace) -> Res
 }
 
 impl Write for RestoreSecret {
-    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
-        let secret = view.secret(&request.secret)?;
-        view.must_be_no_replica(secret)?;
+    fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        let secret = ctx.secret(&request.secret)?;
+        ctx.must_be_no_replica(secret)?;
         let target = secret.arn.clone();
         Ok(Plan::Propose(Command::RestoreSecret(state::RestoreSecret { target })))
     }
 
-    fn output(applied: Applied, request: &Self::Request, view: &View<'_>) -> Option<Self::Output> {
+    fn output(applied: Applied, request: &Self::Request, ctx: &RequestContext<'_>) -> Option<Self::Output> {
         // The view has the secret as it was before.
-        if let Some(secret) = view.secret(&request.secret).ok().filter(|secret| secret.is_scheduled_for_deletion()) {
-            view.recording.versions(DeletionEvent::Cancel, secret);
+        if let Some(secret) = ctx.secret(&request.secret).ok().filter(|secret| secret.is_scheduled_for_deletion()) {
+            ctx.recording.versions(DeletionEvent::Cancel, secret);
         }
         super::secret_output(applied)
     }

@@ -7,7 +7,7 @@ use super::messages::{TagResourceInput, UntagResourceInput};
 use super::validate::{self, TagResourceRequest, UntagResourceRequest};
 use crate::pipeline::authorize::{Authorized, must_keep_access};
 use crate::pipeline::macros::use_case;
-use crate::pipeline::{Plan, UseCase, View, Write};
+use crate::pipeline::{Plan, RequestContext, UseCase, Write};
 
 use_case! {
     /// Sets tags of a secret.
@@ -15,16 +15,16 @@ use_case! {
 }
 
 impl Write for TagResource {
-    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
-        let secret = view.live_primary(&request.secret)?;
+    fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        let secret = ctx.live_primary(&request.secret)?;
         // `apply` decides whether there is room for more tags.
         let tagged = secret.tagged(request.tags.clone(), usize::MAX)?;
-        must_keep_access(view, Self::ACTION, &**request, &tagged.into())?;
+        must_keep_access(ctx, Self::ACTION, &**request, &tagged.into())?;
         let target = secret.arn.clone();
         Ok(Plan::Propose(Command::TagResource(state::TagResource { target, tags: request.tags.clone() })))
     }
 
-    fn output(applied: Applied, _: &Self::Request, _: &View<'_>) -> Option<Self::Output> {
+    fn output(applied: Applied, _: &Self::Request, _: &RequestContext<'_>) -> Option<Self::Output> {
         super::secret_output(applied).map(drop)
     }
 }
@@ -35,14 +35,14 @@ use_case! {
 }
 
 impl Write for UntagResource {
-    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
-        let secret = view.live_primary(&request.secret)?;
-        must_keep_access(view, Self::ACTION, &**request, &secret.untagged(&request.keys).into())?;
+    fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        let secret = ctx.live_primary(&request.secret)?;
+        must_keep_access(ctx, Self::ACTION, &**request, &secret.untagged(&request.keys).into())?;
         let target = secret.arn.clone();
         Ok(Plan::Propose(Command::UntagResource(state::UntagResource { target, keys: request.keys.clone() })))
     }
 
-    fn output(applied: Applied, _: &Self::Request, _: &View<'_>) -> Option<Self::Output> {
+    fn output(applied: Applied, _: &Self::Request, _: &RequestContext<'_>) -> Option<Self::Output> {
         super::secret_output(applied).map(drop)
     }
 }

@@ -14,7 +14,7 @@ use super::validate::{
     ReplicateSecretToRegionsRequest, StopReplicationToReplicaRequest, TagResourceRequest, UntagResourceRequest,
     UpdateSecretRequest, UpdateSecretVersionStageRequest, ValidateResourcePolicyRequest,
 };
-use crate::pipeline::View;
+use crate::pipeline::RequestContext;
 use crate::pipeline::authorize::object::{KeyObject, Object, SecretObject};
 use crate::pipeline::authorize::{Conditions, Target};
 use crate::pipeline::macros::no_resource;
@@ -24,14 +24,14 @@ const VERSION_STAGE: &str = "secretsmanager:VersionStage";
 
 /// Requests on the secret in their member `secret`, each with its condition keys if it has some.
 macro_rules! on_their_secret {
-    ($($request:ty $(: |$given:ident, $keys:ident, $view:ident| $conditions:expr)?;)+) => {
+    ($($request:ty $(: |$given:ident, $keys:ident, $ctx:ident| $conditions:expr)?;)+) => {
         $(impl $crate::pipeline::authorize::Target for $request {
             fn resource(&self) -> Option<&str> {
                 Some(&self.secret.given)
             }
 
-            fn object<'v>(&'v self, view: &'v $crate::pipeline::View<'_>) -> $crate::pipeline::authorize::Object<'v> {
-                $crate::pipeline::authorize::Object::Secret($crate::pipeline::authorize::SecretObject::of(&self.secret, view))
+            fn object<'v>(&'v self, ctx: &'v $crate::pipeline::RequestContext<'_>) -> $crate::pipeline::authorize::Object<'v> {
+                $crate::pipeline::authorize::Object::Secret($crate::pipeline::authorize::SecretObject::of(&self.secret, ctx))
             }
 
             fn owner(&self) -> Option<::types::AccountId> {
@@ -41,7 +41,7 @@ macro_rules! on_their_secret {
             $(fn conditions<'v>(
                 &'v self,
                 $keys: &mut $crate::pipeline::authorize::Conditions<'_, 'v>,
-                $view: &'v $crate::pipeline::View<'_>,
+                $ctx: &'v $crate::pipeline::RequestContext<'_>,
             ) {
                 let $given = self;
                 $conditions
@@ -63,7 +63,7 @@ on_their_secret! {
     RemoveRegionsFromReplicationRequest;
     StopReplicationToReplicaRequest;
 
-    GetSecretValueRequest: |request, keys, _view| {
+    GetSecretValueRequest: |request, keys, _ctx| {
         keys.set_some("secretsmanager:VersionId", request.version_id.as_ref().map(|id| id.as_str()));
         // AWS's default counts like a given value: a policy of "only AWSCURRENT" must hold for requests that name no
         // label.
@@ -72,30 +72,30 @@ on_their_secret! {
         keys.set_some(VERSION_STAGE, stage.map(StagingLabel::as_str));
     };
 
-    UpdateSecretVersionStageRequest: |request, keys, _view| keys.set(VERSION_STAGE, request.label.as_str());
+    UpdateSecretVersionStageRequest: |request, keys, _ctx| keys.set(VERSION_STAGE, request.label.as_str());
 
-    DeleteSecretRequest: |request, keys, _view| {
+    DeleteSecretRequest: |request, keys, _ctx| {
         keys.flag("secretsmanager:ForceDeleteWithoutRecovery", request.mode == DeleteMode::Force);
         if let DeleteMode::Window { days } = request.mode {
             keys.set("secretsmanager:RecoveryWindowInDays", days.to_string());
         }
     };
 
-    PutResourcePolicyRequest: |request, keys, _view| {
+    PutResourcePolicyRequest: |request, keys, _ctx| {
         keys.flag("secretsmanager:BlockPublicPolicy", request.block_public_policy);
     };
 
-    ReplicateSecretToRegionsRequest: |request, keys, _view| replicas(&request.replicas, keys);
+    ReplicateSecretToRegionsRequest: |request, keys, _ctx| replicas(&request.replicas, keys);
 
-    TagResourceRequest: |request, keys, _view| keys.request_tags(&request.tags);
+    TagResourceRequest: |request, keys, _ctx| keys.request_tags(&request.tags);
 
-    UntagResourceRequest: |request, keys, _view| {
+    UntagResourceRequest: |request, keys, _ctx| {
         keys.set_many("aws:TagKeys", request.keys.iter().map(|key| &**key));
     };
 
-    UpdateSecretRequest: |request, keys, view| {
+    UpdateSecretRequest: |request, keys, ctx| {
         keys.set_some("secretsmanager:Description", request.description.as_deref());
-        key(request.kms_key_id.as_deref(), keys, view);
+        key(request.kms_key_id.as_deref(), keys, ctx);
     };
 }
 
@@ -105,14 +105,14 @@ impl Target for CreateSecretRequest {
     }
 
     /// The secret that there will be.
-    fn object<'v>(&'v self, _: &'v View<'_>) -> Object<'v> {
+    fn object<'v>(&'v self, _: &'v RequestContext<'_>) -> Object<'v> {
         Object::Secret(SecretObject { arn: Cow::Borrowed(self.arn.as_str()), secret: None, policy: None })
     }
 
-    fn conditions<'v>(&'v self, keys: &mut Conditions<'_, 'v>, view: &'v View<'_>) {
+    fn conditions<'v>(&'v self, keys: &mut Conditions<'_, 'v>, ctx: &'v RequestContext<'_>) {
         keys.set("secretsmanager:Name", self.name.as_str());
         keys.set_some("secretsmanager:Description", self.description.as_deref());
-        key(self.kms_key_id.as_deref(), keys, view);
+        key(self.kms_key_id.as_deref(), keys, ctx);
         keys.request_tags(&self.tags);
         // A caller that may do everything to secrets with some tag may also make them.
         keys.tags("secretsmanager:ResourceTag/", &self.tags);
@@ -129,11 +129,11 @@ fn replicas<'v>(asked: &'v AskedReplicas, keys: &mut Conditions<'_, 'v>) {
     keys.flag("secretsmanager:ForceOverwriteReplicaSecret", asked.force);
 }
 
-fn key<'v>(given: Option<&'v str>, keys: &mut Conditions<'_, 'v>, view: &'v View<'_>) {
+fn key<'v>(given: Option<&'v str>, keys: &mut Conditions<'_, 'v>, ctx: &'v RequestContext<'_>) {
     let Some(given) = given.filter(|given| !given.is_empty()) else { return };
     keys.set("secretsmanager:KmsKeyId", given);
-    if let Ok(target) = KeyTarget::parse(given.to_owned(), &view.namespace) {
-        keys.set("secretsmanager:KmsKeyArn", KeyObject::arn_of(&target, view));
+    if let Ok(target) = KeyTarget::parse(given.to_owned(), &ctx.namespace) {
+        keys.set("secretsmanager:KmsKeyArn", KeyObject::arn_of(&target, ctx));
     }
 }
 
@@ -144,8 +144,8 @@ impl Target for ValidateResourcePolicyRequest {
         self.secret.as_ref().map(|secret| secret.given.as_str())
     }
 
-    fn object<'v>(&'v self, view: &'v View<'_>) -> Object<'v> {
-        self.secret.as_ref().map_or(Object::Any, |secret| Object::Secret(SecretObject::of(secret, view)))
+    fn object<'v>(&'v self, ctx: &'v RequestContext<'_>) -> Object<'v> {
+        self.secret.as_ref().map_or(Object::Any, |secret| Object::Secret(SecretObject::of(secret, ctx)))
     }
 
     fn owner(&self) -> Option<AccountId> {
@@ -169,11 +169,11 @@ impl Target for CurrentValue<'_> {
         })
     }
 
-    fn object<'v>(&'v self, view: &'v View<'_>) -> Object<'v> {
+    fn object<'v>(&'v self, ctx: &'v RequestContext<'_>) -> Object<'v> {
         Object::Secret(match self {
-            Self::Named(target) => SecretObject::of(target, view),
+            Self::Named(target) => SecretObject::of(target, ctx),
             Self::Found(arn) => {
-                let secret = view.state().secret_by_arn(arn);
+                let secret = ctx.state().secret_by_arn(arn);
                 SecretObject { arn: Cow::Borrowed(arn.as_str()), secret, policy: None }
             }
         })
@@ -187,7 +187,7 @@ impl Target for CurrentValue<'_> {
         }
     }
 
-    fn conditions<'v>(&'v self, keys: &mut Conditions<'_, 'v>, _: &'v View<'_>) {
+    fn conditions<'v>(&'v self, keys: &mut Conditions<'_, 'v>, _: &'v RequestContext<'_>) {
         keys.set(VERSION_STAGE, StagingLabel::Current.as_str());
     }
 }

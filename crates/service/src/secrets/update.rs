@@ -14,7 +14,7 @@ use super::validate::{self, UpdateSecretRequest};
 use crate::pipeline::authorize::Authorized;
 use crate::pipeline::macros::use_case;
 use crate::pipeline::vault::{VersionOf, cannot_decrypt};
-use crate::pipeline::{Plan, View, Write, not_on_a_replica};
+use crate::pipeline::{Plan, RequestContext, Write, not_on_a_replica};
 
 use_case! {
     /// Changes metadata, makes a version, or both in one command.
@@ -24,38 +24,38 @@ use_case! {
 }
 
 impl Write for UpdateSecret {
-    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
-        let secret = view.live_secret(&request.secret)?;
+    fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        let secret = ctx.live_secret(&request.secret)?;
         let asked = request.kms_key_id.as_deref();
-        if view.state().is_replica(secret) {
+        if ctx.state().is_replica(secret) {
             // Nothing else of a replica is its own.
             return match (asked, &request.description, &request.value) {
-                (Some(key), None, Ok(None)) if request.expected_current.is_none() => under_other_key(secret, key, view),
+                (Some(key), None, Ok(None)) if request.expected_current.is_none() => under_other_key(secret, key, ctx),
                 _ => Err(not_on_a_replica()),
             };
         }
         let value = request.value.as_ref().map_err(ApiError::clone)?;
         let key = match (asked, value) {
-            (Some(_), _) => Some(KeyOfSecret::asked(asked, &secret.namespace, view)?),
-            (None, Some(_)) => Some(KeyOfSecret::of(secret, view)?),
+            (Some(_), _) => Some(KeyOfSecret::asked(asked, &secret.namespace, ctx)?),
+            (None, Some(_)) => Some(KeyOfSecret::of(secret, ctx)?),
             // A change that has nothing to do with keys goes on without them.
             (None, None) => None,
         };
-        let key = match key.map(|key| key.or_made(&secret.namespace, view)).transpose() {
+        let key = match key.map(|key| key.or_made(&secret.namespace, ctx)).transpose() {
             Ok(key) => key,
             Err(make) => return Ok(Plan::Prepare(*make)),
         };
         if let Some(key) = key.filter(|_| asked.is_some()) {
-            may_put_under(key, &secret.arn, view)?;
+            may_put_under(key, &secret.arn, ctx)?;
         }
-        let keys = key.filter(|_| value.is_some()).map(|key| sealing_keys(key, secret, view));
+        let keys = key.filter(|_| value.is_some()).map(|key| sealing_keys(key, secret, ctx));
         let keys = match keys.transpose() {
             Ok(keys) => keys,
             Err(make) => return Ok(Plan::Prepare(*make)),
         };
-        let rewrap = key.filter(|_| asked.is_some()).map(|key| rewrap(secret, key, view));
-        let is_other_key = || key.map(|key| key.id) != key_of(secret, view.state()).map(|key| key.id);
-        if rewrap.is_some() && value.is_none() && is_other_key() && has_unusable_keys(secret, view) {
+        let rewrap = key.filter(|_| asked.is_some()).map(|key| rewrap(secret, key, ctx));
+        let is_other_key = || key.map(|key| key.id) != key_of(secret, ctx.state()).map(|key| key.id);
+        if rewrap.is_some() && value.is_none() && is_other_key() && has_unusable_keys(secret, ctx) {
             // The secret would show a key that its values are not under.
             return Err(cannot_decrypt());
         }
@@ -71,7 +71,7 @@ impl Write for UpdateSecret {
             }),
             key_alias: given_alias(asked, &secret.namespace),
             value: match (value, &keys) {
-                (Some(value), Some(keys)) => Some(seal(keys, &of, value, view)?),
+                (Some(value), Some(keys)) => Some(seal(keys, &of, value, ctx)?),
                 _ => None,
             },
             rewrap,
@@ -79,38 +79,38 @@ impl Write for UpdateSecret {
         })))
     }
 
-    fn output(applied: Applied, request: &Self::Request, view: &View<'_>) -> Option<Self::Output> {
+    fn output(applied: Applied, request: &Self::Request, ctx: &RequestContext<'_>) -> Option<Self::Output> {
         let (arn, name, version_id) = match applied {
             Applied::Written { arn, name, version, .. } => (arn, name, version),
             // A replica has another key. What was changed is its primary.
-            Applied::Replicated { name, .. } => (view.secret(&request.secret).ok()?.arn.clone(), name, None),
+            Applied::Replicated { name, .. } => (ctx.secret(&request.secret).ok()?.arn.clone(), name, None),
             _ => return None,
         };
         Some(UpdateSecretOutput { arn, name, version_id })
     }
 
-    fn refused(refusal: ApiError, request: &Self::Request, view: &View<'_>) -> ApiError {
-        with_remedy(refusal, &request.secret, view)
+    fn refused(refusal: ApiError, request: &Self::Request, ctx: &RequestContext<'_>) -> ApiError {
+        with_remedy(refusal, &request.secret, ctx)
     }
 }
 
 /// Returns whether a labelled version is under a key that exists and cannot be used now.
-fn has_unusable_keys(secret: &Secret, view: &View<'_>) -> bool {
+fn has_unusable_keys(secret: &Secret, ctx: &RequestContext<'_>) -> bool {
     let labelled = secret.versions.iter().map(|entry| &entry.version).filter(|version| secret.is_labelled(&version.id));
-    let mut keys = labelled.filter_map(|version| view.state().encryption_key(&version.value.as_ref()?.key));
+    let mut keys = labelled.filter_map(|version| ctx.state().encryption_key(&version.value.as_ref()?.key));
     keys.any(|key| !key.is_enabled())
 }
 
 /// The labelled versions of a secret under another key. Those that cannot be opened stay where they are, and so do
 /// those whose key the caller may not use, as on AWS.
-fn rewrap(secret: &Secret, to: &EncryptionKey, view: &View<'_>) -> VersionWraps {
+fn rewrap(secret: &Secret, to: &EncryptionKey, ctx: &RequestContext<'_>) -> VersionWraps {
     let by = newest(to);
     let labelled = secret.versions.iter().map(|entry| &entry.version).filter(|version| secret.is_labelled(&version.id));
     let wrap = |version: &Arc<Version>| {
         let from = version.value.as_ref()?.wrapped_by();
-        let arn = view.state().sealed_under(secret, version);
-        match from == by || may_decrypt(from.key, arn, &version.id, view).is_ok() {
-            true => under(secret, version, to, view),
+        let arn = ctx.state().sealed_under(secret, version);
+        match from == by || may_decrypt(from.key, arn, &version.id, ctx).is_ok() {
+            true => under(secret, version, to, ctx),
             false => Some(VersionWrap { version: version.id.clone(), from, wrapped_key: None }),
         }
     };

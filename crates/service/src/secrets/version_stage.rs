@@ -7,7 +7,7 @@ use super::messages::{SecretOutput, UpdateSecretVersionStageInput};
 use super::validate::{self, UpdateSecretVersionStageRequest};
 use crate::pipeline::authorize::Authorized;
 use crate::pipeline::macros::use_case;
-use crate::pipeline::{Plan, View, Write};
+use crate::pipeline::{Plan, RequestContext, Write};
 
 use_case! {
     /// Moves a staging label.
@@ -18,8 +18,8 @@ use_case! {
 }
 
 impl Write for UpdateSecretVersionStage {
-    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
-        let secret = view.live_primary(&request.secret)?;
+    fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        let secret = ctx.live_primary(&request.secret)?;
         Ok(Plan::Propose(Command::UpdateSecretVersionStage(state::UpdateSecretVersionStage {
             target: secret.arn.clone(),
             label: request.label.clone(),
@@ -28,7 +28,7 @@ impl Write for UpdateSecretVersionStage {
         })))
     }
 
-    fn output(applied: Applied, _: &Self::Request, _: &View<'_>) -> Option<Self::Output> {
+    fn output(applied: Applied, _: &Self::Request, _: &RequestContext<'_>) -> Option<Self::Output> {
         super::secret_output(applied)
     }
 }

@@ -9,7 +9,7 @@ use super::next_token::VersionListing;
 use super::validate::{self, ListSecretVersionIdsRequest};
 use crate::pipeline::authorize::Authorized;
 use crate::pipeline::macros::use_case;
-use crate::pipeline::{Read, View};
+use crate::pipeline::{Read, RequestContext};
 
 use_case! {
     /// Lists the versions of a secret that have a value, also while it is scheduled for deletion.
@@ -20,14 +20,14 @@ use_case! {
 impl Read for ListSecretVersionIds {
     const MAY_BE_RELAXED: bool = true;
 
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
-        let secret = view.secret(&request.secret)?;
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
+        let secret = ctx.secret(&request.secret)?;
         let listing = VersionListing {
-            principal: &view.principal,
+            principal: &ctx.principal,
             arn: &secret.arn,
             include_deprecated: request.include_deprecated,
         };
-        let after = request.next_token.as_deref().map(|token| listing.open(view.barrier, token)).transpose()?;
+        let after = request.next_token.as_deref().map(|token| listing.open(ctx.barrier, token)).transpose()?;
 
         let is_listed = |entry: &&VersionEntry| {
             entry.version.value.is_some()
@@ -40,19 +40,19 @@ impl Read for ListSecretVersionIds {
         Ok(ListSecretVersionIdsOutput {
             arn: secret.arn.clone(),
             name: secret.name.clone(),
-            versions: page.into_iter().map(|entry| describe(secret, entry, view)).collect(),
-            next_token: ended_at.map(|part| listing.seal(view.barrier, part)),
+            versions: page.into_iter().map(|entry| describe(secret, entry, ctx)).collect(),
+            next_token: ended_at.map(|part| listing.seal(ctx.barrier, part)),
         })
     }
 }
 
-fn describe(secret: &Secret, entry: &VersionEntry, view: &View<'_>) -> VersionDescription {
+fn describe(secret: &Secret, entry: &VersionEntry, ctx: &RequestContext<'_>) -> VersionDescription {
     let version = &entry.version;
     VersionDescription {
         version_id: version.id.clone(),
         version_stages: secret.stages_of(&version.id),
         created_date: version.created,
         last_accessed_date: entry.last_accessed,
-        kms_key_ids: listed_id(secret, version, view.state()).into_iter().collect(),
+        kms_key_ids: listed_id(secret, version, ctx.state()).into_iter().collect(),
     }
 }

@@ -7,7 +7,7 @@ use types::{ApiError, ErrorCode, Plaintext, Principal, Timestamp, UniqueId};
 use zeroize::Zeroizing;
 
 use super::validate::MfaCode;
-use crate::pipeline::{Plan, View};
+use crate::pipeline::{Plan, RequestContext};
 
 /// Bytes of a new seed, which are 64 characters in base 32.
 const SEED_BYTES: usize = 40;
@@ -108,17 +108,21 @@ fn step_at(now: Timestamp) -> u64 {
 ///
 /// # Errors
 /// AccessDenied for a device that is not the caller's.
-pub(crate) fn use_up<T>(view: &View<'_>, given: &MfaCode, role: Option<UniqueId>) -> Result<Plan<T>, ApiError> {
-    let Principal::User(user) = &view.principal else { return Err(denied(WRONG_DEVICE)) };
-    let device = view.state().mfa_device(&given.serial);
+pub(crate) fn use_up<T>(
+    ctx: &RequestContext<'_>,
+    given: &MfaCode,
+    role: Option<UniqueId>,
+) -> Result<Plan<T>, ApiError> {
+    let Principal::User(user) = &ctx.principal else { return Err(denied(WRONG_DEVICE)) };
+    let device = ctx.state().mfa_device(&given.serial);
     let device = device.filter(|device| device.enabled.is_some_and(|enabled| enabled.user == user.id));
     let device = device.ok_or_else(|| denied(WRONG_DEVICE))?;
-    let codes = Codes::of(device, view.barrier)?;
+    let codes = Codes::of(device, ctx.barrier)?;
     let command = |change| {
         let change = IdentityChange::ChangeMfaDevice { serial: device.serial.clone(), change };
         Command::ChangeIdentity(ChangeIdentity { account: user.account, change })
     };
-    Ok(match codes.step_of(given.code, device.drift, view.now) {
+    Ok(match codes.step_of(given.code, device.drift, ctx.now) {
         Some(step) => Plan::Propose(command(MfaChange::Use { step, role })),
         None => Plan::Refuse(command(MfaChange::Fail), denied(WRONG_CODE)),
     })

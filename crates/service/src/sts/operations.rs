@@ -19,7 +19,7 @@ use crate::pipeline::authenticate::session::Holder;
 use crate::pipeline::authenticate::session::access_key_id::account_of;
 use crate::pipeline::authorize::{Action, Authorized, also_allowed, not_authorized};
 use crate::pipeline::macros::use_case;
-use crate::pipeline::{Plan, Read, View, Write};
+use crate::pipeline::{Plan, Read, RequestContext, Write};
 
 const WITH_SESSION: &str = "Cannot call GetSessionToken with session credentials";
 const BY_ROOT: &str = "Roles may not be assumed by root accounts.";
@@ -42,51 +42,51 @@ use_case! {
 }
 
 impl Read for GetCallerIdentity {
-    async fn act(_: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
-        let account = view.namespace.account;
-        let user_id = match &view.principal {
+    async fn act(_: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
+        let account = ctx.namespace.account;
+        let user_id = match &ctx.principal {
             Principal::User(user) => user.id.to_string(),
             Principal::Session(session) => format!("{}:{}", session.role, session.session),
             Principal::Root(_) | Principal::System => account.to_string(),
         };
-        Ok(GetCallerIdentityOutput { user_id, account, arn: view.principal.arn() })
+        Ok(GetCallerIdentityOutput { user_id, account, arn: ctx.principal.arn() })
     }
 }
 
 impl Read for GetAccessKeyInfo {
-    async fn act(request: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
-        let known = view.state().access_key(&request.id).and_then(|key| match key.owner {
+    async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
+        let known = ctx.state().access_key(&request.id).and_then(|key| match key.owner {
             Owner::Root(account) => Some(account),
-            Owner::User(id) => view.state().user(&id).map(|user| user.account),
+            Owner::User(id) => ctx.state().user(&id).map(|user| user.account),
         });
         let account = known.or_else(|| account_of(&request.id));
-        let account = account.filter(|account| *account == view.namespace.account).ok_or_else(no_such_access_key)?;
+        let account = account.filter(|account| *account == ctx.namespace.account).ok_or_else(no_such_access_key)?;
         Ok(GetAccessKeyInfoOutput { account })
     }
 }
 
 impl Write for GetSessionToken {
-    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
-        let begun = session_token(request, view)?;
+    fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        let begun = session_token(request, ctx)?;
         match &request.code {
-            Some(code) => mfa::use_up(view, code, None),
+            Some(code) => mfa::use_up(ctx, code, None),
             None => Ok(Plan::Answer(GetSessionTokenOutput { credentials: begun.credentials })),
         }
     }
 
-    fn output(_: Applied, request: &Self::Request, view: &View<'_>) -> Option<Self::Output> {
-        session_token(request, view).ok().map(|begun| GetSessionTokenOutput { credentials: begun.credentials })
+    fn output(_: Applied, request: &Self::Request, ctx: &RequestContext<'_>) -> Option<Self::Output> {
+        session_token(request, ctx).ok().map(|begun| GetSessionTokenOutput { credentials: begun.credentials })
     }
 
-    fn refused_by_identity(refusal: IdentityRefusal, _: &Self::Request, _: &View<'_>) -> ApiError {
+    fn refused_by_identity(refusal: IdentityRefusal, _: &Self::Request, _: &RequestContext<'_>) -> ApiError {
         mfa::refused(refusal)
     }
 }
 
-fn session_token(request: &SessionTokenRequest, view: &View<'_>) -> Result<Begun, ApiError> {
-    let holder = match &view.principal {
-        Principal::User(user) if view.session.is_none() => Holder::User(user.id),
-        Principal::Root(_) if view.session.is_none() => Holder::Root,
+fn session_token(request: &SessionTokenRequest, ctx: &RequestContext<'_>) -> Result<Begun, ApiError> {
+    let holder = match &ctx.principal {
+        Principal::User(user) if ctx.session.is_none() => Holder::User(user.id),
+        Principal::Root(_) if ctx.session.is_none() => Holder::Root,
         _ => return Err(ApiError::new(ErrorCode::AccessDenied, WITH_SESSION)),
     };
     let default = match holder {
@@ -98,10 +98,10 @@ fn session_token(request: &SessionTokenRequest, view: &View<'_>) -> Result<Begun
         return Err(ApiError::new(ErrorCode::Validation, TOO_LONG_FOR_ROOT));
     }
     let asked = SessionAsked {
-        account: view.namespace.account,
+        account: ctx.namespace.account,
         holder,
         seconds,
-        mfa: request.code.as_ref().map(|_| view.now),
+        mfa: request.code.as_ref().map(|_| ctx.now),
         source_identity: None,
         tags: Vec::new(),
         transitive: Vec::new(),
@@ -109,69 +109,69 @@ fn session_token(request: &SessionTokenRequest, view: &View<'_>) -> Result<Begun
         policies: Vec::new(),
         federation: None,
     };
-    begin(&beginning(view), asked)
+    begin(&beginning(ctx), asked)
 }
 
-fn beginning<'a>(view: &'a View<'_>) -> Beginning<'a> {
-    let (index, lineage) = (view.index(), view.state().lineage());
-    Beginning { barrier: view.barrier, credential: &view.caller.credential, index, lineage, now: view.now }
+fn beginning<'a>(ctx: &'a RequestContext<'_>) -> Beginning<'a> {
+    let (index, lineage) = (ctx.index(), ctx.state().lineage());
+    Beginning { barrier: ctx.barrier, credential: &ctx.caller.credential, index, lineage, now: ctx.now }
 }
 
 impl Write for AssumeRole {
-    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
-        if matches!(view.principal, Principal::Root(_)) {
+    fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        if matches!(ctx.principal, Principal::Root(_)) {
             return Err(ApiError::new(ErrorCode::AccessDenied, BY_ROOT));
         }
-        let hands_on = view.session.as_ref().is_some_and(|session| !session.transitive.is_empty());
+        let hands_on = ctx.session.as_ref().is_some_and(|session| !session.transitive.is_empty());
         if hands_on || !request.tags.is_empty() {
-            also_allowed(view, Action::TagSession, &**request)?;
+            also_allowed(ctx, Action::TagSession, &**request)?;
         }
-        if source_identity(request, view)?.is_some() {
-            also_allowed(view, Action::SetSourceIdentity, &**request)?;
+        if source_identity(request, ctx)?.is_some() {
+            also_allowed(ctx, Action::SetSourceIdentity, &**request)?;
         }
-        let role = role(view, &request.role_arn)?;
+        let role = role(ctx, &request.role_arn)?;
         // A caller that has used up a code gets no error afterwards.
-        let output = assumed(request, role, view)?;
+        let output = assumed(request, role, ctx)?;
         match &request.code {
-            Some(code) => mfa::use_up(view, code, Some(role.id)),
+            Some(code) => mfa::use_up(ctx, code, Some(role.id)),
             None => Ok(Plan::Answer(output)),
         }
     }
 
-    fn output(_: Applied, request: &Self::Request, view: &View<'_>) -> Option<Self::Output> {
-        assumed(request, role(view, &request.role_arn).ok()?, view).ok()
+    fn output(_: Applied, request: &Self::Request, ctx: &RequestContext<'_>) -> Option<Self::Output> {
+        assumed(request, role(ctx, &request.role_arn).ok()?, ctx).ok()
     }
 
-    fn refused_by_identity(refusal: IdentityRefusal, _: &Self::Request, _: &View<'_>) -> ApiError {
+    fn refused_by_identity(refusal: IdentityRefusal, _: &Self::Request, _: &RequestContext<'_>) -> ApiError {
         mfa::refused(refusal)
     }
 }
 
 /// The role of that ARN. A missing role is answered like one without a trust policy, so no caller learns that it is
 /// missing.
-fn role<'v>(view: &'v View<'_>, arn: &str) -> Result<&'v Arc<Role>, ApiError> {
-    view.state().role_of_arn(arn).ok_or_else(|| not_authorized(view, Action::AssumeRole, arn))
+fn role<'v>(ctx: &'v RequestContext<'_>, arn: &str) -> Result<&'v Arc<Role>, ApiError> {
+    ctx.state().role_of_arn(arn).ok_or_else(|| not_authorized(ctx, Action::AssumeRole, arn))
 }
 
 /// The source identity of the session. Once it is set it cannot change.
-fn source_identity(request: &AssumeRoleRequest, view: &View<'_>) -> Result<Option<Arc<str>>, ApiError> {
-    let known = view.session.as_ref().and_then(|session| session.source_identity.as_ref());
+fn source_identity(request: &AssumeRoleRequest, ctx: &RequestContext<'_>) -> Result<Option<Arc<str>>, ApiError> {
+    let known = ctx.session.as_ref().and_then(|session| session.source_identity.as_ref());
     match (&request.source_identity, known) {
         (Some(given), Some(known)) if given != known => Err(ApiError::new(ErrorCode::AccessDenied, OTHER_SOURCE)),
         (given, known) => Ok(given.as_ref().or(known).cloned()),
     }
 }
 
-fn assumed(request: &AssumeRoleRequest, role: &Role, view: &View<'_>) -> Result<AssumeRoleOutput, ApiError> {
+fn assumed(request: &AssumeRoleRequest, role: &Role, ctx: &RequestContext<'_>) -> Result<AssumeRoleOutput, ApiError> {
     let seconds = seconds(&request.limits, role)?;
-    if matches!(view.principal, Principal::Session(_)) && seconds > limits::SHORT_SESSION_SECS {
+    if matches!(ctx.principal, Principal::Session(_)) && seconds > limits::SHORT_SESSION_SECS {
         return Err(ApiError::new(ErrorCode::Validation, TOO_LONG_IN_CHAIN));
     }
-    let (tags, transitive) = tags(request, view)?;
-    let source_identity = source_identity(request, view)?;
+    let (tags, transitive) = tags(request, ctx)?;
+    let source_identity = source_identity(request, ctx)?;
     let mfa = match request.code {
-        Some(_) => Some(view.now),
-        None => view.session.as_ref().and_then(|session| session.mfa),
+        Some(_) => Some(ctx.now),
+        None => ctx.session.as_ref().and_then(|session| session.mfa),
     };
     let asked = SessionAsked {
         account: role.account,
@@ -182,10 +182,10 @@ fn assumed(request: &AssumeRoleRequest, role: &Role, view: &View<'_>) -> Result<
         tags,
         transitive,
         policy: request.limits.policy.clone(),
-        policies: policies(&request.limits, role, view.state())?,
+        policies: policies(&request.limits, role, ctx.state())?,
         federation: None,
     };
-    let Begun { credentials, packed_percent } = begin(&beginning(view), asked)?;
+    let Begun { credentials, packed_percent } = begin(&beginning(ctx), asked)?;
     Ok(AssumeRoleOutput {
         credentials,
         assumed_role_user: assumed_role_user(role, &request.session),
@@ -228,13 +228,13 @@ pub(super) fn assumed_role_user(role: &Role, session: &SessionName) -> AssumedRo
 }
 
 /// The tags of the session, with those that the caller's own one hands on.
-fn tags(request: &AssumeRoleRequest, view: &View<'_>) -> Result<(Vec<Tag>, Vec<Arc<str>>), ApiError> {
+fn tags(request: &AssumeRoleRequest, ctx: &RequestContext<'_>) -> Result<(Vec<Tag>, Vec<Arc<str>>), ApiError> {
     let (mut tags, mut transitive) = (request.tags.clone(), request.transitive.clone());
-    for key in view.session.iter().flat_map(|session| &session.transitive) {
+    for key in ctx.session.iter().flat_map(|session| &session.transitive) {
         if tags.iter().any(|tag| tag.key.eq_ignore_ascii_case(key)) {
             return Err(ApiError::new(ErrorCode::InvalidParameter, TAG_IS_FIXED));
         }
-        let handed_on = view.session.iter().flat_map(|session| session.tags());
+        let handed_on = ctx.session.iter().flat_map(|session| session.tags());
         tags.extend(handed_on.filter(|tag| tag.key.eq_ignore_ascii_case(key)).cloned());
         transitive.push(key.clone());
     }

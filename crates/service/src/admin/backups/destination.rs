@@ -11,7 +11,7 @@ use types::{SecretArn, StagingLabel, limits};
 use zeroize::Zeroizing;
 
 use super::{BackupState, store};
-use crate::pipeline::Door;
+use crate::pipeline::Pipeline;
 use crate::pipeline::caller::Caller;
 use crate::pipeline::vault::SecretValue;
 use crate::secrets;
@@ -31,15 +31,15 @@ struct AccessKey {
 ///
 /// # Errors
 /// The reason why it cannot be used, which quotes nothing of the credentials.
-pub(super) async fn of(door: &Door<Replica>, terms: &BackupTerms) -> Result<Place, String> {
+pub(super) async fn of(pipeline: &Pipeline<Replica>, terms: &BackupTerms) -> Result<Place, String> {
     if !Place::is_bucket(&terms.to) {
         return Ok(Place::Directory(terms.to.as_ref().into()));
     }
     let credentials = match &terms.credentials {
-        Some(secret) => Some(credentials(door, secret).await?),
+        Some(secret) => Some(credentials(pipeline, secret).await?),
         None => None,
     };
-    let reach = door.extension::<BackupState>().reach.get().cloned().ok_or("the node is starting")?;
+    let reach = pipeline.extension::<BackupState>().reach.get().cloned().ok_or("the node is starting")?;
     let nodes = reach.nodes().await;
     let may_reach = Arc::new(move |host: &str, address| reach.allows(host, address, &nodes, true));
     // A proxy belongs to the network of each node, so it is not part of the replicated schedule.
@@ -57,16 +57,16 @@ pub(super) async fn unlisted_versions(place: &Place) -> Result<Option<&'static s
 }
 
 /// Reads the credentials in the name of the cluster. Their owner had the schedule's author use them.
-async fn credentials(door: &Door<Replica>, arn: &SecretArn) -> Result<Credentials, String> {
-    let published = door.replicated.read_barrier(Instant::now() + limits::REQUEST_DEADLINE).await;
+async fn credentials(pipeline: &Pipeline<Replica>, arn: &SecretArn) -> Result<Credentials, String> {
+    let published = pipeline.replicated.read_barrier(Instant::now() + limits::REQUEST_DEADLINE).await;
     let published = published.map_err(|error| error.to_string())?;
     let gone = || format!("the secret {arn} with the credentials is gone, or scheduled for deletion");
     let secret = published.state.secret_by_arn(arn).filter(|secret| !secret.is_scheduled_for_deletion());
     let secret = secret.ok_or_else(gone)?;
     let caller = Caller::cluster(secret.namespace.region.clone());
-    let view = door.own_view(&caller, published.clone(), secret.namespace.clone());
+    let ctx = pipeline.own_view(&caller, published.clone(), secret.namespace.clone());
     let value = match secret.holder(&StagingLabel::Current) {
-        Some(current) => secrets::value_of(secret, current, &view).map_err(|error| error.to_string())?,
+        Some(current) => secrets::value_of(secret, current, &ctx).map_err(|error| error.to_string())?,
         None => None,
     };
     let Some(SecretValue::String(value) | SecretValue::Binary(value)) = value else {

@@ -47,7 +47,7 @@ use crate::pipeline::caller::Caller;
 use crate::pipeline::egress::{Destinations, Reach};
 use crate::pipeline::macros::{no_resource, use_case};
 use crate::pipeline::resource_id::SecretTarget;
-use crate::pipeline::{Plan, Read, UseCase, View, Write, deadline};
+use crate::pipeline::{Plan, Read, RequestContext, UseCase, Write, deadline};
 use crate::rotation::rotators::may_read;
 use crate::service::Service;
 
@@ -98,7 +98,7 @@ impl Service {
     /// # Errors
     /// Errors of authentication and authorization; ServiceUnavailable without a quorum, and while others are made.
     pub async fn create_backup(&self, caller: Caller) -> Result<BackupPieces, ApiError> {
-        let mut record = self.door.open_record(Action::CreateBackup, &caller).for_administration();
+        let mut record = self.pipeline.open_record(Action::CreateBackup, &caller).for_administration();
         let begun = self.begin_backup(&caller, &mut record).await;
         record.end(begun).await
     }
@@ -108,12 +108,12 @@ impl Service {
         if replica.members().is_empty() {
             return Err(in_no_cluster(replica.id()));
         }
-        let _turn = self.door.enter(caller)?;
-        let view = self.door.view_past_barrier(caller, record).await?;
-        authorize(&view, Action::CreateBackup, &OfCluster, &mut record.decision)?;
+        let _turn = self.pipeline.enter(caller)?;
+        let ctx = self.pipeline.view_past_barrier(caller, record).await?;
+        authorize(&ctx, Action::CreateBackup, &OfCluster, &mut record.decision)?;
         let failed = |error: consensus::BackupFailed| ApiError::new(ErrorCode::ServiceUnavailable, error.to_string());
         let backup = Box::pin(replica.backup(consensus::Series::default(), deadline(caller))).await.map_err(failed)?;
-        administration(Action::CreateBackup, &view, "everything, encrypted");
+        administration(Action::CreateBackup, &ctx, "everything, encrypted");
         let secrets = backup.secrets();
         Ok(BackupPieces { secrets, pieces: backup.into_pieces().map(move |piece| piece.map_err(failed)).boxed() })
     }
@@ -121,13 +121,16 @@ impl Service {
     /// Has this node make the scheduled backups whenever it leads, for as long as the service is there. `ports` are
     /// those of the node that are not in its membership.
     pub fn keep_backups(&self, ports: Vec<u16>) {
-        self.door.extension::<BackupState>().reach.get_or_init(|| Arc::new(self.reach(Destinations::default(), ports)));
-        tasks::spawn(scheduler::run(Arc::downgrade(&self.door)));
+        self.pipeline
+            .extension::<BackupState>()
+            .reach
+            .get_or_init(|| Arc::new(self.reach(Destinations::default(), ports)));
+        tasks::spawn(scheduler::run(Arc::downgrade(&self.pipeline)));
     }
 
     /// The scheduled backups, as this node's state has them.
     pub fn backup_status(&self) -> Option<BackupStatus> {
-        status(&self.replica().local_state().state, self.door.clock.now())
+        status(&self.replica().local_state().state, self.pipeline.clock.now())
     }
 }
 
@@ -251,11 +254,11 @@ use_case! {
 }
 
 impl Read for DescribeBackups {
-    async fn act(_: Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Self::Output, ApiError> {
+    async fn act(_: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
         Ok(DescribeBackupsOutput {
-            schedule: view.state().backup_schedule().cloned(),
-            status: status(view.state(), view.now),
-            kept: view.state().backup_progress().map(|progress| progress.kept.clone()).unwrap_or_default(),
+            schedule: ctx.state().backup_schedule().cloned(),
+            status: status(ctx.state(), ctx.now),
+            kept: ctx.state().backup_progress().map(|progress| progress.kept.clone()).unwrap_or_default(),
         })
     }
 }
@@ -274,7 +277,7 @@ impl Administration for ListBackups {
         let failed = |why: String| ApiError::new(ErrorCode::InvalidRequest, why);
         let schedule = service.replica().local_state().state.backup_schedule().cloned();
         let schedule = schedule.ok_or_else(|| failed("There is no schedule of backups.".to_owned()))?;
-        let place = destination::of(&service.door, &schedule.terms).await.map_err(failed)?;
+        let place = destination::of(&service.pipeline, &schedule.terms).await.map_err(failed)?;
         let listed = try_join(place.list_of(service.replica().cluster()), destination::unlisted_versions(&place));
         let listed = tokio::time::timeout(limits::REQUEST_DEADLINE, Box::pin(listed)).await;
         let slow = format!("Listing the backups in {} timed out.", schedule.terms.to);
@@ -310,7 +313,7 @@ impl Administration for RewrapBackup {
         let backup = BackupReader::begin(&request.front[..]);
         let backup = backup.map_err(|error| refused(format!("{NOT_READABLE}: {error}.")))?;
         // Another keyring of the same cluster could have other terms under the same numbers.
-        let sealed = backup.must_be_sealed_by(service.door.barrier());
+        let sealed = backup.must_be_sealed_by(service.pipeline.barrier());
         sealed.map_err(|_| {
             refused("This cluster has not sealed the backup, or has retired its barrier term.".to_owned())
         })?;
@@ -349,21 +352,21 @@ fn parse_put_backup_schedule(
 }
 
 impl Write for PutBackupSchedule {
-    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
+    fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
         let mut terms = request.terms.clone();
-        if terms.extended_cron && Times::of(&terms).is_ok_and(|times| times.next_full(view.now).is_none()) {
+        if terms.extended_cron && Times::of(&terms).is_ok_and(|times| times.next_full(ctx.now).is_none()) {
             return Err(ApiError::validation("full: the expression matches no time in the future"));
         }
         if let Some(secret) = &request.credentials {
             // The cluster will read it for a caller that could not know the value otherwise.
-            may_read(secret, view)?;
-            terms.credentials = Some(view.live_secret(secret)?.arn.clone());
+            may_read(secret, ctx)?;
+            terms.credentials = Some(ctx.live_secret(secret)?.arn.clone());
         }
         Ok(Plan::Propose(Command::SetBackupSchedule(SetBackupSchedule { terms: Some(terms) })))
     }
 
-    fn output(applied: Applied, request: &Self::Request, view: &View<'_>) -> Option<Self::Output> {
-        administration(Self::ACTION, view, &request.terms.to);
+    fn output(applied: Applied, request: &Self::Request, ctx: &RequestContext<'_>) -> Option<Self::Output> {
+        administration(Self::ACTION, ctx, &request.terms.to);
         (applied == Applied::BootNoted).then_some(())
     }
 }
@@ -374,15 +377,15 @@ use_case! {
 }
 
 impl Write for RemoveBackupSchedule {
-    fn plan(_: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
-        Ok(match view.state().backup_schedule() {
+    fn plan(_: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        Ok(match ctx.state().backup_schedule() {
             Some(_) => Plan::Propose(Command::SetBackupSchedule(SetBackupSchedule { terms: None })),
             None => Plan::Answer(()),
         })
     }
 
-    fn output(applied: Applied, _: &Self::Request, view: &View<'_>) -> Option<Self::Output> {
-        administration(Self::ACTION, view, "no more backups by schedule");
+    fn output(applied: Applied, _: &Self::Request, ctx: &RequestContext<'_>) -> Option<Self::Output> {
+        administration(Self::ACTION, ctx, "no more backups by schedule");
         (applied == Applied::BootNoted).then_some(())
     }
 }

@@ -23,7 +23,7 @@ use super::audit_export::{AuditCopier, Request};
 use super::incremental::{LastFull, series};
 use super::schedule::{is_due, is_due_for_new_provider, is_overdue};
 use super::{destination, keep};
-use crate::pipeline::Door;
+use crate::pipeline::Pipeline;
 use crate::pipeline::replicated::Replicated;
 
 /// Pause between two looks.
@@ -42,22 +42,22 @@ const AUDIT_FAILURE: &str = "the backup is stored, but copying the audit trail f
 const AUDIT_RETRY_AFTER: Duration = Duration::from_mins(1);
 
 /// Works until the service is gone, whenever this node leads.
-pub(super) async fn run(door: Weak<Door<Replica>>) {
+pub(super) async fn run(pipeline: Weak<Pipeline<Replica>>) {
     let (mut was_overdue, mut full, mut copier) = (false, None, AuditCopier::default());
     loop {
         tokio::time::sleep(LOOK_EVERY).await;
-        let Some(door) = door.upgrade() else { return };
-        let published = door.replicated.local_state();
+        let Some(pipeline) = pipeline.upgrade() else { return };
+        let published = pipeline.replicated.local_state();
         let (schedule, progress) =
             (published.state.backup_schedule().cloned(), published.state.backup_progress().cloned());
-        let has_new_provider = is_due_for_new_provider(&published.state, door.clock.now());
+        let has_new_provider = is_due_for_new_provider(&published.state, pipeline.clock.now());
         // An upload may take hours, and would keep every secret of this state in memory.
         drop(published);
-        let Some(schedule) = schedule.as_ref().filter(|_| door.replicated.leading_term().is_some()) else {
+        let Some(schedule) = schedule.as_ref().filter(|_| pipeline.replicated.leading_term().is_some()) else {
             (was_overdue, full, copier) = (false, None, AuditCopier::default());
             continue;
         };
-        let (progress, now) = (progress.as_deref(), door.clock.now());
+        let (progress, now) = (progress.as_deref(), pipeline.clock.now());
         let overdue = is_overdue(schedule, progress, now);
         if overdue && !was_overdue {
             let why = progress.and_then(|progress| progress.failure.as_ref()).map(|failure| &*failure.reason);
@@ -66,16 +66,16 @@ pub(super) async fn run(door: Weak<Door<Replica>>) {
         was_overdue = overdue;
         if has_new_provider || is_due(schedule, progress, now) {
             let before = progress.cloned().unwrap_or_default();
-            Box::pin(take_turn(&door, schedule, before, &mut full, &mut copier, now)).await;
+            Box::pin(take_turn(&pipeline, schedule, before, &mut full, &mut copier, now)).await;
         } else if let Some(progress) = progress.filter(|progress| is_audit_retry_due(progress, now)) {
-            Box::pin(retry_audit(&door, schedule, progress.clone(), &mut copier, now)).await;
+            Box::pin(retry_audit(&pipeline, schedule, progress.clone(), &mut copier, now)).await;
         }
     }
 }
 
 /// Makes a backup, and notes what came of it.
 async fn take_turn(
-    door: &Door<Replica>,
+    pipeline: &Pipeline<Replica>,
     schedule: &BackupSchedule,
     before: BackupProgress,
     full: &mut Option<LastFull>,
@@ -83,7 +83,7 @@ async fn take_turn(
     now: Timestamp,
 ) {
     let began = Instant::now();
-    let progress = match Box::pin(make(door, schedule, &before, full, copier, now)).await {
+    let progress = match Box::pin(make(pipeline, schedule, &before, full, copier, now)).await {
         Ok(progress) => {
             let made = progress.last.as_ref().map(|made| (&*made.name, made.bytes));
             let (name, bytes) = made.unwrap_or_default();
@@ -95,20 +95,20 @@ async fn take_turn(
             BackupProgress { failure: Some(failure(&reason, now)), ..before }
         }
     };
-    note(door, NoteBackup { since: schedule.since, progress }).await;
+    note(pipeline, NoteBackup { since: schedule.since, progress }).await;
 }
 
 async fn make(
-    door: &Door<Replica>,
+    pipeline: &Pipeline<Replica>,
     schedule: &BackupSchedule,
     before: &BackupProgress,
     full: &mut Option<LastFull>,
     copier: &mut AuditCopier,
     now: Timestamp,
 ) -> Result<BackupProgress, String> {
-    let place = destination::of(door, &schedule.terms).await?;
+    let place = destination::of(pipeline, &schedule.terms).await?;
     // The second copy reports a failure that persists.
-    let _failed = Box::pin(copy_audit(door, &place, copier, u32::MAX, None)).await;
+    let _failed = Box::pin(copy_audit(pipeline, &place, copier, u32::MAX, None)).await;
     if let Some(last) = full
         && !place.list().await.is_ok_and(|listed| listed.backups.iter().any(|found| last.is(found)))
     {
@@ -116,18 +116,18 @@ async fn make(
         *full = None;
     }
     let series = series(schedule, full.as_ref(), now);
-    let backup = door.replicated.backup(series, Instant::now() + limits::REQUEST_DEADLINE).await;
+    let backup = pipeline.replicated.backup(series, Instant::now() + limits::REQUEST_DEADLINE).await;
     let backup = backup.map_err(|error| error.to_string())?;
     let (maker, secrets) = (backup.maker(), backup.secrets());
     let pieces = backup.into_pieces().map(|piece| piece.map_err(|error| error.to_string())).boxed();
-    let stored = place.put(pieces, Some(door.shared_barrier())).await.map_err(|error| error.with_causes())?;
+    let stored = place.put(pieces, Some(pipeline.shared_barrier())).await.map_err(|error| error.with_causes())?;
     *full = LastFull::after(full.take(), &stored, maker, schedule, now);
     let Stored { name, header, sum } = stored;
 
     let mut verified = before.verified.clone();
     verified.extend(name.since.is_none().then_some(name.index));
     let verified = verified.split_off(verified.len().saturating_sub(SPARED));
-    let left = forget(&place, door, schedule, &verified).await;
+    let left = forget(&place, pipeline, schedule, &verified).await;
     let retention_failure = left.as_ref().err().map(|error| {
         tracing::warn!(error, "backup retention failed");
         failure(&format!("the backup succeeded, but retention failed: {error}"), now)
@@ -136,7 +136,7 @@ async fn make(
     let made = MadeBackup { name: name.to_string().into(), index: name.index, at: now, secrets, bytes: sum.bytes };
     let kept = kept(&before.kept, left.as_deref(), name.index, &header.keyring);
     let (term, oldest) = (header.keyring.terms().max(), left.and_then(|left| left.into_iter().min()));
-    let copied = Box::pin(copy_audit(door, &place, copier, term.unwrap_or(u32::MAX), oldest)).await;
+    let copied = Box::pin(copy_audit(pipeline, &place, copier, term.unwrap_or(u32::MAX), oldest)).await;
     Ok(BackupProgress {
         last: Some(made),
         failure: audit_failure(copied, copier, now).or(retention_failure),
@@ -151,20 +151,20 @@ fn failure(reason: &str, at: Timestamp) -> BackupFailure {
 
 /// Copies the audit trail, encrypted under a barrier term no newer than `newest_term`.
 async fn copy_audit(
-    door: &Door<Replica>,
+    pipeline: &Pipeline<Replica>,
     place: &Place,
     copier: &mut AuditCopier,
     newest_term: u32,
     oldest_backup: Option<u64>,
 ) -> Result<(), String> {
-    let barrier = door.shared_barrier();
+    let barrier = pipeline.shared_barrier();
     let barrier = barrier.up_to(newest_term.min(barrier.active_term())).map_err(|error| error.to_string())?;
     let position = {
-        let published = door.replicated.local_state();
+        let published = pipeline.replicated.local_state();
         let Founding { epoch, lineage } = Founding::of(&published.state, barrier.cluster());
-        Position { epoch, lineage, index: published.applied_index, at: door.clock.now() }
+        Position { epoch, lineage, index: published.applied_index, at: pipeline.clock.now() }
     };
-    let (trail, agreed_time) = (&*door.recording.trail, door.replicated.agreed_time().await);
+    let (trail, agreed_time) = (&*pipeline.recording.trail, pipeline.replicated.agreed_time().await);
     copier.copy(Request { place, trail, barrier: &barrier, position, agreed_time, oldest_backup }).await
 }
 
@@ -185,30 +185,30 @@ fn is_audit_retry_due(progress: &BackupProgress, now: Timestamp) -> bool {
 
 /// Repeats only the copy of the audit trail, so that its failure does not fill the destination with backups.
 async fn retry_audit(
-    door: &Door<Replica>,
+    pipeline: &Pipeline<Replica>,
     schedule: &BackupSchedule,
     before: BackupProgress,
     copier: &mut AuditCopier,
     now: Timestamp,
 ) {
-    let copied = match destination::of(door, &schedule.terms).await {
-        Ok(place) => Box::pin(copy_audit(door, &place, copier, u32::MAX, None)).await,
+    let copied = match destination::of(pipeline, &schedule.terms).await {
+        Ok(place) => Box::pin(copy_audit(pipeline, &place, copier, u32::MAX, None)).await,
         Err(reason) => Err(reason),
     };
     let progress = BackupProgress { failure: audit_failure(copied, copier, now), ..before };
-    note(door, NoteBackup { since: schedule.since, progress }).await;
+    note(pipeline, NoteBackup { since: schedule.since, progress }).await;
 }
 
 /// Deletes backups that are no longer wanted, and answers the log indexes of the others.
 async fn forget(
     place: &Place,
-    door: &Door<Replica>,
+    pipeline: &Pipeline<Replica>,
     schedule: &BackupSchedule,
     verified: &[u64],
 ) -> Result<Vec<u64>, String> {
-    let cluster = door.replicated.cluster();
+    let cluster = pipeline.replicated.cluster();
     // A backup is gone for good, and one clock alone may be wrong.
-    let left = match door.replicated.agreed_time().await {
+    let left = match pipeline.replicated.agreed_time().await {
         Some(now) => place.forget(cluster, keep(&schedule.terms), verified, now).await,
         None => {
             tracing::warn!("the clocks of too few nodes agree with this leader's: no old backup is deleted");
@@ -242,14 +242,14 @@ fn kept(before: &[KeptBackups], left: Option<&[u64]>, made: u64, keyring: &Keyri
 }
 
 /// Proposes the result until the state has taken or refused it. A schedule that was changed meanwhile refuses it.
-async fn note(door: &Door<Replica>, result: NoteBackup) {
+async fn note(pipeline: &Pipeline<Replica>, result: NoteBackup) {
     let until = Instant::now() + NOTE_TIME;
-    let decided_at = door.replicated.local_state().applied_index;
+    let decided_at = pipeline.replicated.local_state().applied_index;
     let id = ProposalId::new(decided_at, key_service::random());
     loop {
         let command = Command::NoteBackup(result.clone());
         let proposal = Proposal { id, principal: Principal::System, decided_at, command };
-        match door.replicated.propose(proposal, Instant::now() + limits::REQUEST_DEADLINE).await {
+        match pipeline.replicated.propose(proposal, Instant::now() + limits::REQUEST_DEADLINE).await {
             Ok(_) => return,
             Err(error) if Instant::now() >= until => {
                 return tracing::warn!(%error, "the state does not know of the last backup");

@@ -48,7 +48,7 @@ use super::authorize::{Action, Decision, Effect};
 use super::budget::Work;
 use super::caller::Caller;
 use super::request_id::new_uuid;
-use super::{View, deadline};
+use super::{RequestContext, deadline};
 use request_fields::Parameters;
 use response_fields::Answered;
 use rotation_event::RotationEvent;
@@ -136,8 +136,8 @@ pub struct Record<'a> {
 /// `subject` names the identities and objects that it concerns, and no secret.
 ///
 /// It is called once for each change, after it was made. The audit trail has the request itself.
-pub(crate) fn administration(action: Action, view: &View<'_>, subject: &str) {
-    administration_by(action, &view.principal, view.caller, subject);
+pub(crate) fn administration(action: Action, ctx: &RequestContext<'_>, subject: &str) {
+    administration_by(action, &ctx.principal, ctx.caller, subject);
 }
 
 /// Records the same as [`administration`], for a request that has given up its view.

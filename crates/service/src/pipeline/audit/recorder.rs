@@ -15,7 +15,7 @@ use super::request_fields::Members;
 use super::rotation_event::RotationEvent;
 use super::unauthenticated::Strangers;
 use super::{IS_AUDITED, LOG_TARGET, Recorder, failure, is_read_only, made, shortened};
-use crate::pipeline::Door;
+use crate::pipeline::Pipeline;
 use crate::pipeline::authorize::Action;
 use crate::pipeline::caller::{Caller, Credential};
 use crate::pipeline::resource_id::key_arn;
@@ -263,11 +263,11 @@ impl Drop for Recording {
 
 /// Writes the records of floods whose second has ended, and of requests that a crash cut off, for as long as the
 /// service is there.
-pub(crate) async fn keep(door: Weak<Door<Replica>>) {
+pub(crate) async fn keep(pipeline: Weak<Pipeline<Replica>>) {
     loop {
         tokio::time::sleep(Duration::from_secs(1)).await;
-        let Some(door) = door.upgrade() else { return };
-        let recording = &door.recording;
+        let Some(pipeline) = pipeline.upgrade() else { return };
+        let recording = &pipeline.recording;
         recording.strangers.ended(recording.now()).into_iter().for_each(|record| drop(recording.trail.add(record)));
         recording.end_unfinished(&(recording.state)().state);
     }

@@ -11,7 +11,7 @@ use super::{
     Action, Granted, Grantee, Object, condition_keys, cross_account, is_granted, is_granted_to, is_unlimited,
     key_via_secrets, layers, named, resource_layer, subject,
 };
-use crate::pipeline::View;
+use crate::pipeline::RequestContext;
 use crate::secrets::KeyUse;
 
 const AS_ROOT: &str = "root of the account";
@@ -25,10 +25,15 @@ pub(crate) struct Terms {
 }
 
 /// The terms of the view's principal; `None` if it is never allowed. `asker` is the view of the caller.
-pub(crate) fn terms(asker: &View<'_>, view: &View<'_>, action: Action, object: &Object<'_>) -> Option<Terms> {
-    let mut terms = terms_on(view, action, object)?;
-    for used in keys_of(view, action, object).iter().filter(|used| used.key.manager == KeyManager::Customer) {
-        let of_key = terms_on(view, used.action, &key_via_secrets(used.key, &used.context, view))?;
+pub(crate) fn terms(
+    asker: &RequestContext<'_>,
+    ctx: &RequestContext<'_>,
+    action: Action,
+    object: &Object<'_>,
+) -> Option<Terms> {
+    let mut terms = terms_on(ctx, action, object)?;
+    for used in keys_of(ctx, action, object).iter().filter(|used| used.key.manager == KeyManager::Customer) {
+        let of_key = terms_on(ctx, used.action, &key_via_secrets(used.key, &used.context, ctx))?;
         terms.add_key(asker, used, of_key.conditions);
     }
     Some(terms)
@@ -36,7 +41,7 @@ pub(crate) fn terms(asker: &View<'_>, view: &View<'_>, action: Action, object: &
 
 impl Terms {
     /// Adds the conditions on which a key may be used. They quote its policy, which the caller may be unable to read.
-    fn add_key(&mut self, asker: &View<'_>, used: &KeyUse<'_>, mut conditions: Vec<String>) {
+    fn add_key(&mut self, asker: &RequestContext<'_>, used: &KeyUse<'_>, mut conditions: Vec<String>) {
         let (id, action) = (used.key.id, used.action.name());
         if !conditions.is_empty() && !may_quote_policy(asker, used) {
             conditions = vec![format!("the request meets the conditions for {action} on KMS key {id}")];
@@ -51,62 +56,66 @@ impl Terms {
 }
 
 /// The terms on one object.
-fn terms_on(view: &View<'_>, action: Action, object: &Object<'_>) -> Option<Terms> {
-    if cross_account::denied(view, action, object, None).is_some() {
+fn terms_on(ctx: &RequestContext<'_>, action: Action, object: &Object<'_>) -> Option<Terms> {
+    if cross_account::denied(ctx, action, object, None).is_some() {
         return None;
-    } else if is_unlimited(view, action, object) {
+    } else if is_unlimited(ctx, action, object) {
         return Some(Terms { conditions: Vec::new(), reason: AS_ROOT.to_owned() });
     }
-    let arn = view.principal.arn();
-    let subject = subject(&view.principal, &arn)?;
-    let policies = view.state().principal_policies(&view.principal).unwrap_or_default();
-    let (identity, resource) = (named(&policies.identity), resource_layer(view, object));
-    let (layers, context) = (layers(&identity, &policies, resource.as_ref()), shared_keys(view, action, object));
-    let layers = Layers { granted: is_granted(view, action, object) == Granted::Yes, ..layers };
+    let arn = ctx.principal.arn();
+    let subject = subject(&ctx.principal, &arn)?;
+    let policies = ctx.state().principal_policies(&ctx.principal).unwrap_or_default();
+    let (identity, resource) = (named(&policies.identity), resource_layer(ctx, object));
+    let (layers, context) = (layers(&identity, &policies, resource.as_ref()), shared_keys(ctx, action, object));
+    let layers = Layers { granted: is_granted(ctx, action, object) == Granted::Yes, ..layers };
     policy::access(&subject, (action.name(), object.arn()), (&context, depends_on_request), &layers).map(told)
 }
 
 /// The terms that a secret's policy sets for a principal of another account, as if that account allowed it everything.
 /// Nothing is known of that principal, so all conditions but those of time stay open.
 pub(crate) fn terms_of_stranger(
-    view: &View<'_>,
+    ctx: &RequestContext<'_>,
     action: Action,
     (object, policy): (&Object<'_>, &Policy),
     (account, arn): (AccountId, &str),
 ) -> Option<Terms> {
     let kind = if arn.ends_with(":root") { SubjectKind::Root } else { SubjectKind::User { id: None } };
     let mut context = Context::new();
-    condition_keys::add(&mut context, |keys| keys.of_moment(view.now));
+    condition_keys::add(&mut context, |keys| keys.of_moment(ctx.now));
     let everything = [Named { name: "own policies", policy: BuiltInPolicy::AdministratorAccess.policy() }];
     let policy = Some(Named { name: super::RESOURCE_POLICY, policy });
-    let resource = Some(ResourceLayer { owner: view.namespace.account, rule: Rule::Ordinary, policy });
+    let resource = Some(ResourceLayer { owner: ctx.namespace.account, rule: Rule::Ordinary, policy });
     let layers = Layers { identity: &everything, resource, ..Layers::default() };
     let subject = Subject { account: Some(account), arn, kind };
     let access = policy::access(&subject, (action.name(), object.arn()), (&context, |_| true), &layers)?;
     let mut terms = Terms { conditions: access.conditions, reason: "resource policy".to_owned() };
-    for used in keys_of(view, action, object) {
-        terms.add_key(view, &used, key_conditions_of_stranger(view, &used, &subject)?);
+    for used in keys_of(ctx, action, object) {
+        terms.add_key(ctx, &used, key_conditions_of_stranger(ctx, &used, &subject)?);
     }
     Some(terms)
 }
 
 /// The conditions on which a principal of another account may use a key; `None` if it never may, as with the default
 /// key.
-fn key_conditions_of_stranger(view: &View<'_>, used: &KeyUse<'_>, subject: &Subject<'_>) -> Option<Vec<String>> {
+fn key_conditions_of_stranger(
+    ctx: &RequestContext<'_>,
+    used: &KeyUse<'_>,
+    subject: &Subject<'_>,
+) -> Option<Vec<String>> {
     let document = used.key.policy.as_ref().filter(|_| used.key.manager == KeyManager::Customer)?;
     // The subject has no ID, so principals are compared by their ARNs.
     let written = Policy::parse(document.text(), Kind::Resource).ok()?;
-    let key = key_via_secrets(used.key, &used.context, view);
+    let key = key_via_secrets(used.key, &used.context, ctx);
     let grantee = || Grantee { names: vec![subject.arn.to_owned()], number: None };
     let policy = Some(Named { name: super::KEY_POLICY, policy: &written });
     let layers = Layers {
         identity: &[Named { name: "own policies", policy: BuiltInPolicy::AdministratorAccess.policy() }],
         resource: Some(ResourceLayer { owner: used.key.account, rule: Rule::KeyPolicy, policy }),
-        granted: is_granted_to(view, used.action, &key, grantee) == Granted::Yes,
+        granted: is_granted_to(ctx, used.action, &key, grantee) == Granted::Yes,
         ..Layers::default()
     };
     let mut context = Context::new();
-    condition_keys::add(&mut context, |keys| keys.of_moment(view.now));
+    condition_keys::add(&mut context, |keys| keys.of_moment(ctx.now));
     let access = policy::access(subject, (used.action.name(), key.arn()), (&context, |_| true), &layers)?;
     Some(access.conditions)
 }

@@ -10,7 +10,7 @@ use state::EncryptionKey;
 use types::{Principal, Tag, Timestamp};
 
 use super::object::{KeyObject, Object, SecretObject};
-use crate::pipeline::View;
+use crate::pipeline::RequestContext;
 use crate::pipeline::caller::Caller;
 
 /// The host by which Secrets Manager is known to policies of keys that it uses for a caller.
@@ -81,15 +81,15 @@ impl<'c, 'v> Conditions<'c, 'v> {
 }
 
 /// The condition keys of a request on an object, but for those that the request itself has.
-pub(super) fn of<'v>(view: &'v View<'_>, object: &'v Object<'v>) -> Context<'v> {
+pub(super) fn of<'v>(ctx: &'v RequestContext<'_>, object: &'v Object<'v>) -> Context<'v> {
     let mut context = Context::with_capacity(32);
     let mut conditions = Conditions(&mut context);
-    of_caller(&mut conditions, view);
+    of_caller(&mut conditions, ctx);
     match object {
         Object::Any | Object::Nothing => {}
         Object::Role(role) => conditions.tags("aws:ResourceTag/", role.role.map_or(&[], |role| role.tags.as_slice())),
-        Object::Secret(secret) => of_secret(&mut conditions, secret, view),
-        Object::Key(key) => of_key(&mut conditions, key, view),
+        Object::Secret(secret) => of_secret(&mut conditions, secret, ctx),
+        Object::Key(key) => of_key(&mut conditions, key, ctx),
         Object::Topic { topic, .. } => conditions.tags("aws:ResourceTag/", &topic.terms.tags),
         Object::Named { tags, .. } => conditions.tags("aws:ResourceTag/", tags),
     }
@@ -101,21 +101,21 @@ pub(super) fn add<'v>(context: &mut Context<'v>, from: impl FnOnce(&mut Conditio
     from(&mut Conditions(context));
 }
 
-fn of_caller<'v>(conditions: &mut Conditions<'_, 'v>, view: &'v View<'_>) {
-    conditions.of_moment(view.now);
-    conditions.of_connection(view.caller);
-    conditions.set("aws:RequestedRegion", view.namespace.region.as_str());
+fn of_caller<'v>(conditions: &mut Conditions<'_, 'v>, ctx: &'v RequestContext<'_>) {
+    conditions.of_moment(ctx.now);
+    conditions.of_connection(ctx.caller);
+    conditions.set("aws:RequestedRegion", ctx.namespace.region.as_str());
     conditions.flag("aws:PrincipalIsAWSService", false);
-    conditions.set_some("aws:PrincipalAccount", view.principal.account().map(|account| account.to_string()));
-    match &view.principal {
+    conditions.set_some("aws:PrincipalAccount", ctx.principal.account().map(|account| account.to_string()));
+    match &ctx.principal {
         Principal::Root(account) => {
             conditions.set("aws:PrincipalType", "Account");
-            conditions.set("aws:PrincipalArn", view.principal.arn());
+            conditions.set("aws:PrincipalArn", ctx.principal.arn());
             conditions.set("aws:userid", account.to_string());
         }
         Principal::User(user) => {
             conditions.set("aws:PrincipalType", "User");
-            conditions.set("aws:PrincipalArn", view.principal.arn());
+            conditions.set("aws:PrincipalArn", ctx.principal.arn());
             conditions.set("aws:userid", user.id.as_str());
             conditions.set("aws:username", user.name.as_str());
         }
@@ -126,10 +126,10 @@ fn of_caller<'v>(conditions: &mut Conditions<'_, 'v>, view: &'v View<'_>) {
         }
         Principal::System => {}
     }
-    for tag in super::tags_of(view) {
+    for tag in super::tags_of(ctx) {
         conditions.0.set(format!("aws:PrincipalTag/{}", tag.key), &*tag.value);
     }
-    super::sessions::of_session(conditions, view);
+    super::sessions::of_session(conditions, ctx);
 }
 
 /// A moment as policies write it.
@@ -138,23 +138,23 @@ pub(super) fn date(at: Timestamp) -> Option<String> {
     Date::from_second(seconds).ok().map(|date| date.to_string())
 }
 
-fn of_secret<'v>(conditions: &mut Conditions<'_, 'v>, object: &'v SecretObject<'v>, view: &'v View<'_>) {
+fn of_secret<'v>(conditions: &mut Conditions<'_, 'v>, object: &'v SecretObject<'v>, ctx: &'v RequestContext<'_>) {
     conditions.set("secretsmanager:SecretId", &*object.arn);
     let Some(secret) = object.secret else { return };
     let tags = secret.tags.as_deref().unwrap_or_default();
     conditions.tags("secretsmanager:ResourceTag/", tags);
     conditions.tags("aws:ResourceTag/", tags);
-    let primary = view.state().primary_region(secret).unwrap_or(&secret.namespace.region);
+    let primary = ctx.state().primary_region(secret).unwrap_or(&secret.namespace.region);
     conditions.set("secretsmanager:SecretPrimaryRegion", primary.as_str());
     let function = secret.rotation.as_ref().map(|rotation| &*rotation.function);
     conditions.set_some("secretsmanager:resource/AllowRotationLambdaArn", function);
 }
 
-fn of_key<'v>(conditions: &mut Conditions<'_, 'v>, object: &'v KeyObject<'v>, view: &'v View<'_>) {
-    conditions.set_some("kms:CallerAccount", view.principal.account().map(|account| account.to_string()));
+fn of_key<'v>(conditions: &mut Conditions<'_, 'v>, object: &'v KeyObject<'v>, ctx: &'v RequestContext<'_>) {
+    conditions.set_some("kms:CallerAccount", ctx.principal.account().map(|account| account.to_string()));
     if object.is_via_secrets {
         // The service of that region asks for it, and that is another one where a replica's key is used.
-        let region = object.key.and_then(|key| key.region.as_ref()).unwrap_or(&view.namespace.region);
+        let region = object.key.and_then(|key| key.region.as_ref()).unwrap_or(&ctx.namespace.region);
         conditions.set("kms:ViaService", format!("secretsmanager.{region}.amazonaws.com"));
         conditions.flag("aws:ViaAWSService", true);
         conditions.set_many("aws:CalledVia", [SECRETS_MANAGER]);
@@ -170,16 +170,16 @@ fn of_key<'v>(conditions: &mut Conditions<'_, 'v>, object: &'v KeyObject<'v>, vi
     conditions.set_many("kms:EncryptionContextKeys", context_keys);
     conditions.set_some("kms:RequestAlias", object.alias.map(|alias| alias.as_str()));
     if let Some(key) = object.key {
-        of_found_key(conditions, key, view);
+        of_found_key(conditions, key, ctx);
     }
 }
 
-fn of_found_key<'v>(conditions: &mut Conditions<'_, 'v>, key: &'v EncryptionKey, view: &'v View<'_>) {
+fn of_found_key<'v>(conditions: &mut Conditions<'_, 'v>, key: &'v EncryptionKey, ctx: &'v RequestContext<'_>) {
     conditions.set("kms:KeySpec", "SYMMETRIC_DEFAULT");
     conditions.set("kms:KeyUsage", "ENCRYPT_DECRYPT");
     conditions.set("kms:KeyOrigin", "AWS_KMS");
     conditions.flag("kms:MultiRegion", false);
     conditions.tags("aws:ResourceTag/", &key.tags);
-    let aliases = view.state().aliases_of(&key.id, None).map(|alias| alias.name.as_str());
+    let aliases = ctx.state().aliases_of(&key.id, None).map(|alias| alias.name.as_str());
     conditions.set_many("kms:ResourceAliases", aliases);
 }

@@ -13,11 +13,11 @@ use types::{AccountId, ApiError, Principal};
 
 use super::object::{KeyObject, Object, SecretObject};
 use super::{Action, Decision, Denied, Effect, Target, decide, refusal};
-use crate::pipeline::View;
+use crate::pipeline::RequestContext;
 
 const ROOT_ONLY: &str = "because only root may change the certificate authorities or add an unseal provider";
 
-impl View<'_> {
+impl RequestContext<'_> {
     /// Returns whether the request is in the account of its caller.
     pub(crate) fn is_at_home(&self) -> bool {
         self.principal.account().is_none_or(|account| account == self.namespace.account)
@@ -55,32 +55,37 @@ impl View<'_> {
 
 /// The refusal of actions that no policy can allow: administration of the cluster by a tenant, root-only actions by
 /// anyone else, and the use of an object without a policy of its own by another account.
-pub(super) fn denied(view: &View<'_>, action: Action, object: &Object<'_>, given: Option<&str>) -> Option<Denied> {
-    let caller = view.principal.account();
-    let reason = if action.administers() && !caller.is_some_and(|account| view.state().is_first_account(account)) {
+pub(super) fn denied(
+    ctx: &RequestContext<'_>,
+    action: Action,
+    object: &Object<'_>,
+    given: Option<&str>,
+) -> Option<Denied> {
+    let caller = ctx.principal.account();
+    let reason = if action.administers() && !caller.is_some_and(|account| ctx.state().is_first_account(account)) {
         "because only the account that the cluster was started with administers it".to_owned()
-    } else if action.is_root_only() && !is_root(view) {
+    } else if action.is_root_only() && !is_root(ctx) {
         ROOT_ONLY.to_owned()
-    } else if !view.is_at_home() && super::resource_layer(view, object).is_none() {
+    } else if !ctx.is_at_home() && super::resource_layer(ctx, object).is_none() {
         format!("because no resource-based policy allows the {} action", action.name())
     } else {
         return None;
     };
-    Some(whatever_the_policies(view, action, given, &reason))
+    Some(whatever_the_policies(ctx, action, given, &reason))
 }
 
 /// The refusal of a root-only scope of an action to anyone else.
-pub(super) fn denied_in_scope(view: &View<'_>, action: Action, scope: Option<Scope>) -> Option<Denied> {
-    let is_denied = scope.is_some_and(Scope::is_root_only) && !is_root(view);
-    is_denied.then(|| whatever_the_policies(view, action, None, ROOT_ONLY))
+pub(super) fn denied_in_scope(ctx: &RequestContext<'_>, action: Action, scope: Option<Scope>) -> Option<Denied> {
+    let is_denied = scope.is_some_and(Scope::is_root_only) && !is_root(ctx);
+    is_denied.then(|| whatever_the_policies(ctx, action, None, ROOT_ONLY))
 }
 
-const fn is_root(view: &View<'_>) -> bool {
-    matches!(view.principal, Principal::Root(_))
+const fn is_root(ctx: &RequestContext<'_>) -> bool {
+    matches!(ctx.principal, Principal::Root(_))
 }
 
-fn whatever_the_policies(view: &View<'_>, action: Action, given: Option<&str>, reason: &str) -> Denied {
+fn whatever_the_policies(ctx: &RequestContext<'_>, action: Action, given: Option<&str>, reason: &str) -> Denied {
     let decision = Decision::without_policy(Effect::Deny, policy::Layer::Guardrail);
-    let error: ApiError = refusal(view, action, given, reason);
+    let error: ApiError = refusal(ctx, action, given, reason);
     Denied { decision, error }
 }

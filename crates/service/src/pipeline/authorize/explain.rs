@@ -15,7 +15,7 @@ use super::{
     layers, must_be_allowed, named, resource_layer, subject,
 };
 use crate::iam::messages::{ExplainDecisionOutput, ExplainedStatement, Position};
-use crate::pipeline::View;
+use crate::pipeline::RequestContext;
 use crate::secrets::{KeyUse, key_uses};
 
 /// Explains the answer that the principal of the view would get. `given` are the condition keys that the request would
@@ -24,20 +24,20 @@ use crate::secrets::{KeyUse, key_uses};
 /// # Errors
 /// InternalService for a principal that makes no requests.
 pub(crate) fn explain(
-    asker: &View<'_>,
-    view: &View<'_>,
+    asker: &RequestContext<'_>,
+    ctx: &RequestContext<'_>,
     action: Action,
     object: &Object<'_>,
     given: &[(String, Vec<String>)],
 ) -> Result<ExplainDecisionOutput, ApiError> {
     let is_allowed = |explained: &ExplainDecisionOutput| explained.decision == Outcome::Allow.eval_decision();
-    let mut explained = explain_one(view, action, object, given)?;
+    let mut explained = explain_one(ctx, action, object, given)?;
     if !is_allowed(&explained) {
         return Ok(explained);
     }
-    for used in keys_of(view, action, object).iter().filter(|used| used.key.manager == KeyManager::Customer) {
-        let key = key_via_secrets(used.key, &used.context, view);
-        let (of_key, arn) = (explain_one(view, used.action, &key, given)?, key.arn().unwrap_or_default());
+    for used in keys_of(ctx, action, object).iter().filter(|used| used.key.manager == KeyManager::Customer) {
+        let key = key_via_secrets(used.key, &used.context, ctx);
+        let (of_key, arn) = (explain_one(ctx, used.action, &key, given)?, key.arn().unwrap_or_default());
         if !is_allowed(&of_key) {
             let needed = format!("{} on the secret's KMS key {arn}", used.action.name());
             let reason = format!("because it needs {needed}, which is denied {}", of_key.reason);
@@ -60,15 +60,15 @@ pub(crate) fn explain(
 }
 
 /// The uses of KMS keys that an action on an object needs.
-pub(super) fn keys_of<'v>(view: &'v View<'_>, action: Action, object: &Object<'_>) -> Vec<KeyUse<'v>> {
+pub(super) fn keys_of<'v>(ctx: &'v RequestContext<'_>, action: Action, object: &Object<'_>) -> Vec<KeyUse<'v>> {
     match object {
-        Object::Secret(SecretObject { secret: Some(secret), .. }) => key_uses(action, secret, view.state()),
+        Object::Secret(SecretObject { secret: Some(secret), .. }) => key_uses(action, secret, ctx.state()),
         _ => Vec::new(),
     }
 }
 
 /// Returns whether the caller may see the policy of a key.
-pub(super) fn may_quote_policy(asker: &View<'_>, used: &KeyUse<'_>) -> bool {
+pub(super) fn may_quote_policy(asker: &RequestContext<'_>, used: &KeyUse<'_>) -> bool {
     let key = Object::Key(super::KeyObject::found(used.key, asker));
     must_be_allowed(asker, Action::GetKeyPolicy, &key, None).is_ok()
 }
@@ -81,40 +81,40 @@ fn given_scope(action: Action, given: &[(String, Vec<String>)]) -> Option<Scope>
 
 /// Explains the decision on one object.
 fn explain_one(
-    view: &View<'_>,
+    ctx: &RequestContext<'_>,
     action: Action,
     object: &Object<'_>,
     given: &[(String, Vec<String>)],
 ) -> Result<ExplainDecisionOutput, ApiError> {
-    let in_scope = || cross_account::denied_in_scope(view, action, given_scope(action, given));
-    if let Some(denied) = cross_account::denied(view, action, object, None).or_else(in_scope) {
+    let in_scope = || cross_account::denied_in_scope(ctx, action, given_scope(action, given));
+    if let Some(denied) = cross_account::denied(ctx, action, object, None).or_else(in_scope) {
         return Ok(without_policies(Outcome::ImplicitDeny, denied.decision.layer, denied.error.message.into_owned()));
     }
-    if is_unlimited(view, action, object) {
+    if is_unlimited(ctx, action, object) {
         let reason = "because the root of the account has every permission on what is its own";
         return Ok(without_policies(Outcome::Allow, Layer::Root, reason.to_owned()));
     }
-    let arn = view.principal.arn();
-    let subject = subject(&view.principal, &arn).ok_or(ErrorCode::InternalService)?;
-    let mut context = shared_keys(view, action, object);
+    let arn = ctx.principal.arn();
+    let subject = subject(&ctx.principal, &arn).ok_or(ErrorCode::InternalService)?;
+    let mut context = shared_keys(ctx, action, object);
     for (key, values) in given {
         context.remove(key);
         context.set_many(key.as_str(), values.iter().map(String::as_str));
     }
-    let policies = view.state().principal_policies(&view.principal).unwrap_or_default();
-    let (identity, resource) = (named(&policies.identity), resource_layer(view, object));
+    let policies = ctx.state().principal_policies(&ctx.principal).unwrap_or_default();
+    let (identity, resource) = (named(&policies.identity), resource_layer(ctx, object));
     let layers = layers(&identity, &policies, resource.as_ref());
     let explain = |layers| policy::explain(&subject, action.name(), object.arn(), &context, layers);
     let by_policies = explain(&layers);
-    if by_policies.decision.effect != Outcome::ImplicitDeny || is_granted(view, action, object) != Granted::Yes {
+    if by_policies.decision.effect != Outcome::ImplicitDeny || is_granted(ctx, action, object) != Granted::Yes {
         return Ok(told(&by_policies, action));
     }
     Ok(told(&explain(&Layers { granted: true, ..layers }), action))
 }
 
 /// The condition keys that all requests of the view's principal have.
-pub(super) fn shared_keys<'v>(view: &'v View<'_>, action: Action, object: &'v Object<'v>) -> Context<'v> {
-    let mut context = condition_keys::of(view, object);
+pub(super) fn shared_keys<'v>(ctx: &'v RequestContext<'_>, action: Action, object: &'v Object<'v>) -> Context<'v> {
+    let mut context = condition_keys::of(ctx, object);
     // These keys belong to the caller that asks.
     context.remove("aws:SourceIp");
     context.remove("aws:UserAgent");

@@ -43,7 +43,7 @@ pub use policy::Action;
 pub(crate) use sessions::{ConsoleAccess, RoleObject, must_be_admitted};
 pub(crate) use topics::authorize_alarm;
 
-use super::View;
+use super::RequestContext;
 use super::budget::too_much;
 use super::resource_id::SecretTarget;
 
@@ -108,10 +108,10 @@ pub(crate) trait Target {
     fn resource(&self) -> Option<&str>;
 
     /// The object that the request acts on, on one state.
-    fn object<'v>(&'v self, view: &'v View<'_>) -> Object<'v>;
+    fn object<'v>(&'v self, ctx: &'v RequestContext<'_>) -> Object<'v>;
 
     /// The condition keys of the request itself, beside those of its caller and its object.
-    fn conditions<'v>(&'v self, keys: &mut Conditions<'_, 'v>, _: &'v View<'_>) {
+    fn conditions<'v>(&'v self, keys: &mut Conditions<'_, 'v>, _: &'v RequestContext<'_>) {
         keys.set_some(Scope::KEY, self.scope().map(Scope::name));
     }
 
@@ -143,12 +143,12 @@ impl<T> Deref for Authorized<'_, T> {
 /// # Errors
 /// AccessDenied, in the words of AWS.
 pub(crate) fn authorize<'r, T: Target>(
-    view: &View<'_>,
+    ctx: &RequestContext<'_>,
     action: Action,
     request: &'r T,
     trace: &mut Option<Decision>,
 ) -> Result<Authorized<'r, T>, ApiError> {
-    authorize_any(view, action, request, trace).map(|()| Authorized(request))
+    authorize_any(ctx, action, request, trace).map(|()| Authorized(request))
 }
 
 /// Like [`authorize`], for a type-erased request. It returns no [`Authorized`].
@@ -156,17 +156,17 @@ pub(crate) fn authorize<'r, T: Target>(
 /// # Errors
 /// AccessDenied, in the words of AWS.
 pub(crate) fn authorize_any(
-    view: &View<'_>,
+    ctx: &RequestContext<'_>,
     action: Action,
     request: &dyn Target,
     trace: &mut Option<Decision>,
 ) -> Result<(), ApiError> {
-    let object = request.object(view);
-    let decided = match cross_account::denied_in_scope(view, action, request.scope()) {
+    let object = request.object(ctx);
+    let decided = match cross_account::denied_in_scope(ctx, action, request.scope()) {
         Some(denied) => Err(denied),
-        None => decide(view, action, &object, request.resource(), &|keys| request.conditions(keys, view)),
+        None => decide(ctx, action, &object, request.resource(), &|keys| request.conditions(keys, ctx)),
     };
-    let resource = object.recorded(view, decided.is_ok());
+    let resource = object.recorded(ctx, decided.is_ok());
     match decided {
         Ok(decision) => {
             *trace = Some(Decision { resource, ..decision });
@@ -175,7 +175,7 @@ pub(crate) fn authorize_any(
         Err(denied) => {
             // Only the owner of a role may know why it refuses a caller, and whether it exists.
             let is_role_abroad = matches!(object, Object::Role(_))
-                && resource.as_ref().is_some_and(|role| role.account != Some(view.namespace.account));
+                && resource.as_ref().is_some_and(|role| role.account != Some(ctx.namespace.account));
             let decision = match is_role_abroad {
                 true => Decision::without_policy(Effect::Deny, policy::Layer::Resource),
                 false => denied.decision,
@@ -187,20 +187,20 @@ pub(crate) fn authorize_any(
 }
 
 /// The object of a request as the audit trail shows it, for a decision that was made on another object.
-pub(crate) fn recorded_resource(view: &View<'_>, request: &dyn Target) -> Option<Resource> {
-    request.object(view).recorded(view, false)
+pub(crate) fn recorded_resource(ctx: &RequestContext<'_>, request: &dyn Target) -> Option<Resource> {
+    request.object(ctx).recorded(ctx, false)
 }
 
 /// Returns whether a policy that has a say about a request asks for the tags of secrets, or for other facts that change
 /// like them.
-pub(crate) fn rests_on_tags(view: &View<'_>, request: &dyn Target) -> bool {
-    let of_secret = || match request.object(view) {
+pub(crate) fn rests_on_tags(ctx: &RequestContext<'_>, request: &dyn Target) -> bool {
+    let of_secret = || match request.object(ctx) {
         Object::Secret(SecretObject { secret: Some(secret), .. }) => {
-            view.state().resource_policy_of(secret).is_some_and(|policy| policy.asks_of_secrets())
+            ctx.state().resource_policy_of(secret).is_some_and(|policy| policy.asks_of_secrets())
         }
         _ => false,
     };
-    view.state().asks_of_secrets(&view.principal) || view.session_rests_on_tags() || of_secret()
+    ctx.state().asks_of_secrets(&ctx.principal) || ctx.session_rests_on_tags() || of_secret()
 }
 
 /// Returns whether Secrets Manager may use a key for the caller.
@@ -211,49 +211,53 @@ pub(crate) fn rests_on_tags(view: &View<'_>, request: &dyn Target) -> bool {
 /// # Errors
 /// AccessDenied, which does not tell what the policy of the key lacks; InvalidRequest for another account's own key.
 pub(crate) fn may_use_key(
-    view: &View<'_>,
+    ctx: &RequestContext<'_>,
     action: Action,
     key: &EncryptionKey,
     context: impl FnOnce() -> BTreeMap<String, String>,
 ) -> Result<(), ApiError> {
-    if view.principal == Principal::System {
+    if ctx.principal == Principal::System {
         return Ok(());
     }
     if key.manager == KeyManager::Service {
-        return if view.is_at_home() {
+        return if ctx.is_at_home() {
             Ok(())
         } else {
             Err(ApiError::new(ErrorCode::InvalidRequest, DEFAULT_KEY_ABROAD))
         };
     }
     let context = context();
-    match decide(view, action, &key_via_secrets(key, &context, view), None, &|_| ()) {
+    match decide(ctx, action, &key_via_secrets(key, &context, ctx), None, &|_| ()) {
         Ok(_) => Ok(()),
         Err(_) => Err(ApiError::new(ErrorCode::AccessDenied, "Access to KMS is not allowed")),
     }
 }
 
 /// A key as Secrets Manager uses it for a caller.
-fn key_via_secrets<'v>(key: &'v EncryptionKey, context: &'v BTreeMap<String, String>, view: &View<'_>) -> Object<'v> {
-    Object::Key(KeyObject { is_via_secrets: true, ..KeyObject::found(key, view) }.with_context(context))
+fn key_via_secrets<'v>(
+    key: &'v EncryptionKey,
+    context: &'v BTreeMap<String, String>,
+    ctx: &RequestContext<'_>,
+) -> Object<'v> {
+    Object::Key(KeyObject { is_via_secrets: true, ..KeyObject::found(key, ctx) }.with_context(context))
 }
 
 /// Returns whether this policy would keep the caller from giving the secret another one. The test is a request that
 /// blocks public policies, since some callers may make no other.
-pub(crate) fn locks_out(view: &View<'_>, target: &SecretTarget, policy: &Policy) -> bool {
-    let policy = Arc::new(policy.clone().resolve(|arn| view.state().id_of_arn(arn)));
-    let object = Object::Secret(SecretObject { policy: Some(&policy), ..SecretObject::of(target, view) });
+pub(crate) fn locks_out(ctx: &RequestContext<'_>, target: &SecretTarget, policy: &Policy) -> bool {
+    let policy = Arc::new(policy.clone().resolve(|arn| ctx.state().id_of_arn(arn)));
+    let object = Object::Secret(SecretObject { policy: Some(&policy), ..SecretObject::of(target, ctx) });
     let blocks = |keys: &mut Conditions<'_, '_>| keys.flag("secretsmanager:BlockPublicPolicy", true);
-    decide(view, Action::PutResourcePolicy, &object, None, &blocks).is_err()
+    decide(ctx, Action::PutResourcePolicy, &object, None, &blocks).is_err()
 }
 
 /// Decides on one more action of a request that may be made.
 ///
 /// # Errors
 /// AccessDenied, in the words of AWS.
-pub(crate) fn also_allowed(view: &View<'_>, action: Action, request: &dyn Target) -> Result<(), ApiError> {
-    let object = request.object(view);
-    let decided = decide(view, action, &object, request.resource(), &|keys| request.conditions(keys, view));
+pub(crate) fn also_allowed(ctx: &RequestContext<'_>, action: Action, request: &dyn Target) -> Result<(), ApiError> {
+    let object = request.object(ctx);
+    let decided = decide(ctx, action, &object, request.resource(), &|keys| request.conditions(keys, ctx));
     decided.map(drop).map_err(|denied| denied.error)
 }
 
@@ -263,19 +267,24 @@ pub(crate) fn also_allowed(view: &View<'_>, action: Action, request: &dyn Target
 ///
 /// # Errors
 /// AccessDenied, in the words of AWS.
-pub(crate) fn may_tag<T: Target>(view: &View<'_>, action: Action, tags: &[Tag], request: &T) -> Result<(), ApiError> {
-    if tags.is_empty() { Ok(()) } else { also_allowed(view, action, request) }
+pub(crate) fn may_tag<T: Target>(
+    ctx: &RequestContext<'_>,
+    action: Action,
+    tags: &[Tag],
+    request: &T,
+) -> Result<(), ApiError> {
+    if tags.is_empty() { Ok(()) } else { also_allowed(ctx, action, request) }
 }
 
 /// Lets a secret take the place of another one, in the region of that, only where the caller may delete it for good.
 ///
 /// # Errors
 /// AccessDenied, in the words of AWS.
-pub(crate) fn may_overwrite(view: &View<'_>, secret: &Arc<Secret>) -> Result<(), ApiError> {
+pub(crate) fn may_overwrite(ctx: &RequestContext<'_>, secret: &Arc<Secret>) -> Result<(), ApiError> {
     let object = Object::Secret(SecretObject { arn: secret.arn.as_str().into(), secret: Some(secret), policy: None });
     let at_once = |keys: &mut Conditions<'_, '_>| keys.flag("secretsmanager:ForceDeleteWithoutRecovery", true);
     // The caller knows its name, and not the rest of its ARN.
-    let decided = decide(view, Action::DeleteSecret, &object, Some(secret.name.as_str()), &at_once);
+    let decided = decide(ctx, Action::DeleteSecret, &object, Some(secret.name.as_str()), &at_once);
     decided.map(drop).map_err(|denied| denied.error)
 }
 
@@ -284,20 +293,20 @@ pub(crate) fn may_overwrite(view: &View<'_>, secret: &Arc<Secret>) -> Result<(),
 /// # Errors
 /// AccessDenied, in the words of AWS.
 pub(crate) fn must_keep_access<T: Target>(
-    view: &View<'_>,
+    ctx: &RequestContext<'_>,
     action: Action,
     request: &T,
     tagged: &Arc<Secret>,
 ) -> Result<(), ApiError> {
     let object = SecretObject { arn: tagged.arn.as_str().into(), secret: Some(tagged), policy: None };
     let object = Object::Secret(object);
-    let decided = decide(view, action, &object, request.resource(), &|keys| request.conditions(keys, view));
+    let decided = decide(ctx, action, &object, request.resource(), &|keys| request.conditions(keys, ctx));
     decided.map(drop).map_err(|denied| denied.error)
 }
 
 /// The refusal for a resource that the caller may not know of.
-pub(crate) fn not_authorized(view: &View<'_>, action: Action, given: &str) -> ApiError {
-    refusal(view, action, Some(given), "")
+pub(crate) fn not_authorized(ctx: &RequestContext<'_>, action: Action, given: &str) -> ApiError {
+    refusal(ctx, action, Some(given), "")
 }
 
 /// Decides on an object that is not the one of the request, such as the key that an alias is to name.
@@ -305,12 +314,12 @@ pub(crate) fn not_authorized(view: &View<'_>, action: Action, given: &str) -> Ap
 /// # Errors
 /// AccessDenied, in the words of AWS.
 pub(crate) fn must_be_allowed(
-    view: &View<'_>,
+    ctx: &RequestContext<'_>,
     action: Action,
     object: &Object<'_>,
     given: Option<&str>,
 ) -> Result<Decision, ApiError> {
-    decide(view, action, object, given, &|_| ()).map_err(|denied| denied.error)
+    decide(ctx, action, object, given, &|_| ()).map_err(|denied| denied.error)
 }
 
 /// A decision against a request, and what its caller is told.
@@ -322,46 +331,46 @@ struct Denied {
 /// Weighs all that has a say. Nothing here asks whether the object is there.
 #[expect(clippy::result_large_err, reason = "a denial goes one function up, where it is taken apart")]
 fn decide<'v>(
-    view: &'v View<'_>,
+    ctx: &'v RequestContext<'_>,
     action: Action,
     object: &'v Object<'v>,
     given: Option<&str>,
     conditions: &dyn Fn(&mut Conditions<'_, 'v>),
 ) -> Result<Decision, Denied> {
-    if let Some(denied) = cross_account::denied(view, action, object, given) {
+    if let Some(denied) = cross_account::denied(ctx, action, object, given) {
         return Err(denied);
     }
-    if let Err(error) = sessions::must_fit_session(view, action) {
+    if let Err(error) = sessions::must_fit_session(ctx, action) {
         let decision = Decision::without_policy(Effect::Deny, policy::Layer::Session);
         return Err(Denied { decision, error });
     }
-    if is_unlimited(view, action, object) {
+    if is_unlimited(ctx, action, object) {
         return Ok(Decision::without_policy(Effect::Allow, policy::Layer::Root));
     }
-    let arn = view.principal.arn();
-    let Some(subject) = subject(&view.principal, &arn) else {
+    let arn = ctx.principal.arn();
+    let Some(subject) = subject(&ctx.principal, &arn) else {
         let decision = Decision::without_policy(Effect::Deny, policy::Layer::Identity);
         let reason = format!("because no identity-based policy allows the {} action", action.name());
-        return Err(Denied { error: refusal(view, action, given, &reason), decision });
+        return Err(Denied { error: refusal(ctx, action, given, &reason), decision });
     };
     // A principal that was deleted has no policies. The authentication refuses it before this point.
-    let policies = view.state().principal_policies(&view.principal).unwrap_or_default();
-    let of_session = view.session.as_ref().and_then(|session| session.policies(view.state()));
-    let resource = resource_layer(view, object);
+    let policies = ctx.state().principal_policies(&ctx.principal).unwrap_or_default();
+    let of_session = ctx.session.as_ref().and_then(|session| session.policies(ctx.state()));
+    let resource = resource_layer(ctx, object);
     let (identity, session) = (named(&policies.identity), of_session.as_deref().map(named));
     let layers = Layers { session: session.as_deref(), ..layers(&identity, &policies, resource.as_ref()) };
     let mut context = Context::new();
     // Gathering them takes longer than deciding, and most policies ask for none.
     if layers.asks_context() {
-        context = condition_keys::of(view, object);
+        context = condition_keys::of(ctx, object);
         condition_keys::add(&mut context, conditions);
     }
-    let weigh = |layers| policy::weigh(&view.work.steps, &subject, action.name(), object.arn(), &context, layers);
+    let weigh = |layers| policy::weigh(&ctx.work.steps, &subject, action.name(), object.arn(), &context, layers);
     let mut weighed = weigh(&layers);
     let granting = Layers { granted: true, ..layers };
     if weighed.is_certain && weighed.decision.effect == policy::Outcome::ImplicitDeny {
         // Grants are looked for only where they can make a difference.
-        match is_granted(view, action, object) {
+        match is_granted(ctx, action, object) {
             Granted::Yes => weighed = weigh(&granting),
             Granted::No => {}
             Granted::Unknown => weighed.is_certain = false,
@@ -380,17 +389,17 @@ fn decide<'v>(
         Object::Key(KeyObject { retired: None, key: Some(_), arn, .. }) => Some(arn.as_str()),
         _ => None,
     };
-    let error = refusal(view, action, given.or_else(of_ciphertext), &decided.reason(action.name()));
+    let error = refusal(ctx, action, given.or_else(of_ciphertext), &decided.reason(action.name()));
     Err(Denied { error, decision })
 }
 
 /// Returns whether no policy is asked.
-fn is_unlimited(view: &View<'_>, action: Action, object: &Object<'_>) -> bool {
-    match (&view.principal, object) {
+fn is_unlimited(ctx: &RequestContext<'_>, action: Action, object: &Object<'_>) -> bool {
+    match (&ctx.principal, object) {
         // The policies of keys and topics and the trust policies of roles limit everybody. All other policies limit
         // everybody except the root of the account.
         (Principal::Root(_), Object::Key(_) | Object::Role(_)) => false,
-        (Principal::Root(_), _) if !view.is_at_home() => false,
+        (Principal::Root(_), _) if !ctx.is_at_home() => false,
         // Root can always read and replace a topic policy, so that no policy locks the account out.
         (Principal::Root(_), Object::Topic { topic, .. }) if topic.terms.policy.is_some() => {
             matches!(action, Action::GetTopicAttributes | Action::SetTopicAttributes | Action::AddTopicPermission)
@@ -422,22 +431,22 @@ fn layers<'a>(
 }
 
 /// The tags of the caller. Those of a session replace those of its role.
-fn tags_of<'v>(view: &'v View<'_>) -> impl Iterator<Item = &'v Tag> {
-    let tags = match &view.principal {
-        Principal::User(user) => view.state().user(&user.id).map(|user| &user.tags),
-        Principal::Session(session) => view.state().role(&session.role).map(|role| &role.tags),
+fn tags_of<'v>(ctx: &'v RequestContext<'_>) -> impl Iterator<Item = &'v Tag> {
+    let tags = match &ctx.principal {
+        Principal::User(user) => ctx.state().user(&user.id).map(|user| &user.tags),
+        Principal::Session(session) => ctx.state().role(&session.role).map(|role| &role.tags),
         Principal::Root(_) | Principal::System => None,
     };
-    let own = view.session.as_ref().map_or(&[][..], |session| session.tags());
+    let own = ctx.session.as_ref().map_or(&[][..], |session| session.tags());
     let is_own = move |tag: &&Tag| own.iter().any(|one| one.key.eq_ignore_ascii_case(&tag.key));
     tags.into_iter().flatten().filter(move |tag| !is_own(tag)).chain(own)
 }
 
 /// The number of the caller's record; numbers are given in the order in which records are made.
-fn number_of(view: &View<'_>) -> Option<u64> {
-    match &view.principal {
-        Principal::User(user) => view.state().user(&user.id).map(|user| user.uid),
-        Principal::Session(session) => view.state().role(&session.role).map(|role| role.uid),
+fn number_of(ctx: &RequestContext<'_>) -> Option<u64> {
+    match &ctx.principal {
+        Principal::User(user) => ctx.state().user(&user.id).map(|user| user.uid),
+        Principal::Session(session) => ctx.state().role(&session.role).map(|role| role.uid),
         Principal::Root(_) | Principal::System => None,
     }
 }
@@ -470,10 +479,10 @@ impl HeldLayer {
 }
 
 /// The policy that has a say beside those of the caller.
-fn resource_layer(view: &View<'_>, object: &Object<'_>) -> Option<HeldLayer> {
+fn resource_layer(ctx: &RequestContext<'_>, object: &Object<'_>) -> Option<HeldLayer> {
     match object {
         Object::Secret(SecretObject { secret: Some(secret), policy, .. }) => {
-            let policy = policy.cloned().or_else(|| view.state().resource_policy_of(secret));
+            let policy = policy.cloned().or_else(|| ctx.state().resource_policy_of(secret));
             let owner = secret.namespace.account;
             Some(HeldLayer { owner, rule: Rule::Ordinary, name: RESOURCE_POLICY, policy })
         }
@@ -484,7 +493,7 @@ fn resource_layer(view: &View<'_>, object: &Object<'_>) -> Option<HeldLayer> {
             Some(HeldLayer { owner: key.account, rule: Rule::KeyPolicy, name: KEY_POLICY, policy })
         }
         Object::Role(object) => {
-            let (owner, policy) = (object.owner(view.namespace.account), object.role.map(|role| role.trust.parsed()));
+            let (owner, policy) = (object.owner(ctx.namespace.account), object.role.map(|role| role.trust.parsed()));
             Some(HeldLayer { owner, rule: Rule::Trust, name: TRUST_POLICY, policy })
         }
         Object::Topic { topic, .. } => {
@@ -505,11 +514,16 @@ enum Granted {
 }
 
 /// Looks for a grant of the key that allows the action.
-fn is_granted(view: &View<'_>, action: Action, object: &Object<'_>) -> Granted {
-    is_granted_to(view, action, object, || Grantee::of(view))
+fn is_granted(ctx: &RequestContext<'_>, action: Action, object: &Object<'_>) -> Granted {
+    is_granted_to(ctx, action, object, || Grantee::of(ctx))
 }
 
-fn is_granted_to(view: &View<'_>, action: Action, object: &Object<'_>, grantee: impl FnOnce() -> Grantee) -> Granted {
+fn is_granted_to(
+    ctx: &RequestContext<'_>,
+    action: Action,
+    object: &Object<'_>,
+    grantee: impl FnOnce() -> Grantee,
+) -> Granted {
     let Object::Key(KeyObject { key: Some(key), context, granting, retired, .. }) = object else { return Granted::No };
     let Some(operation) = granted_by(action) else { return Granted::No };
     let wanted = GrantUse { operation, context: *context, granting: *granting };
@@ -520,11 +534,11 @@ fn is_granted_to(view: &View<'_>, action: Action, object: &Object<'_>, grantee: 
         let is_own = || caller.is(&grant.terms.grantee, grant) && wanted.is_permitted_by(&grant.terms);
         return if may_retire || is_own() { Granted::Yes } else { Granted::No };
     }
-    let given = limits::DECISION_STEPS.min(view.work.steps.left());
+    let given = limits::DECISION_STEPS.min(ctx.work.steps.left());
     let steps = Steps::new(given);
-    let find = |name: &String| view.state().permitting_grant(&key.id, name, &wanted, caller.number, &steps);
+    let find = |name: &String| ctx.state().permitting_grant(&key.id, name, &wanted, caller.number, &steps);
     let is_found = caller.names.iter().any(|name| find(name).is_some());
-    view.work.steps.take(given - steps.left());
+    ctx.work.steps.take(given - steps.left());
     match is_found {
         true => Granted::Yes,
         false if steps.are_spent() => Granted::Unknown,
@@ -541,13 +555,13 @@ struct Grantee {
 }
 
 impl Grantee {
-    fn of(view: &View<'_>) -> Self {
-        let names = match &view.principal {
-            Principal::Session(session) => vec![view.principal.arn(), session.role_arn()],
-            Principal::Root(_) | Principal::User(_) => vec![view.principal.arn()],
+    fn of(ctx: &RequestContext<'_>) -> Self {
+        let names = match &ctx.principal {
+            Principal::Session(session) => vec![ctx.principal.arn(), session.role_arn()],
+            Principal::Root(_) | Principal::User(_) => vec![ctx.principal.arn()],
             Principal::System => Vec::new(),
         };
-        Self { names, number: number_of(view) }
+        Self { names, number: number_of(ctx) }
     }
 
     fn is(&self, arn: &str, grant: &Grant) -> bool {
@@ -559,8 +573,8 @@ impl Grantee {
     }
 }
 
-fn refusal(view: &View<'_>, action: Action, given: Option<&str>, reason: &str) -> ApiError {
-    let (principal, action) = (&view.principal, action.name());
+fn refusal(ctx: &RequestContext<'_>, action: Action, given: Option<&str>, reason: &str) -> ApiError {
+    let (principal, action) = (&ctx.principal, action.name());
     let on = given.map(|given| format!(" on resource: {given}")).unwrap_or_default();
     // Only the owner of a role may know why it refuses a caller, and whether it exists.
     let reason = if action.starts_with("sts:") { "" } else { reason };

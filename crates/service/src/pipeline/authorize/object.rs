@@ -10,7 +10,7 @@ use state::{EncryptionKey, Grant, GrantTerms, Secret, Topic};
 use types::{AliasName, Namespace, Tag};
 
 use super::sessions::RoleObject;
-use crate::pipeline::View;
+use crate::pipeline::RequestContext;
 use crate::pipeline::resource_id::{KeyName, KeyTarget, SecretTarget, alias_arn, key_arn};
 
 /// The object of an action, as policies see it.
@@ -57,11 +57,11 @@ impl Object<'_> {
 
     /// The object as the audit trail shows it. Another account is named as its owner only where it has let the caller
     /// in, since it gets a copy of the record then.
-    pub(super) fn recorded(&self, view: &View<'_>, is_allowed: bool) -> Option<Resource> {
+    pub(super) fn recorded(&self, ctx: &RequestContext<'_>, is_allowed: bool) -> Option<Resource> {
         let Self::Secret(SecretObject { secret: Some(secret), .. }) = self else {
             let mut resource = Resource::of_arn(self.arn()?.to_owned());
             let is_let_in = matches!(self, Self::Role(role) if is_allowed && role.role.is_some());
-            resource.account = resource.account.filter(|owner| is_let_in || *owner == view.namespace.account);
+            resource.account = resource.account.filter(|owner| is_let_in || *owner == ctx.namespace.account);
             return Some(resource);
         };
         Some(Resource {
@@ -88,13 +88,13 @@ pub(crate) struct SecretObject<'v> {
 
 impl<'v> SecretObject<'v> {
     /// The secret that a request names.
-    pub(crate) fn of(target: &'v SecretTarget, view: &'v View<'_>) -> Self {
-        match view.state().find(&view.namespace, &target.id) {
+    pub(crate) fn of(target: &'v SecretTarget, ctx: &'v RequestContext<'_>) -> Self {
+        match ctx.state().find(&ctx.namespace, &target.id) {
             Some(secret) => Self { arn: Cow::Borrowed(secret.arn.as_str()), secret: Some(secret), policy: None },
             None if target.given.starts_with("arn:") => {
                 Self { arn: Cow::Borrowed(&target.given), secret: None, policy: None }
             }
-            None => Self { arn: Cow::Owned(secret_arn(&view.namespace, &target.given)), secret: None, policy: None },
+            None => Self { arn: Cow::Owned(secret_arn(&ctx.namespace, &target.given)), secret: None, policy: None },
         }
     }
 }
@@ -125,29 +125,29 @@ pub(crate) struct KeyObject<'v> {
 
 impl<'v> KeyObject<'v> {
     /// The key that a request names.
-    pub(crate) fn of(target: &'v KeyTarget, view: &'v View<'_>) -> Self {
+    pub(crate) fn of(target: &'v KeyTarget, ctx: &'v RequestContext<'_>) -> Self {
         let alias = match &target.name {
             KeyName::Alias(name) => Some(name),
             KeyName::Id(_) => None,
         };
-        let object = match crate::pipeline::resource_id::find(target, view) {
-            Ok(key) => Self::found(key, view),
-            Err(_) => Self::new(Self::arn_of(target, view), None),
+        let object = match crate::pipeline::resource_id::find(target, ctx) {
+            Ok(key) => Self::found(key, ctx),
+            Err(_) => Self::new(Self::arn_of(target, ctx), None),
         };
         Self { alias, ..object }
     }
 
     /// A key that was found otherwise.
-    pub(crate) fn found(key: &'v EncryptionKey, view: &View<'_>) -> Self {
-        let region = key.region.as_ref().unwrap_or(&view.namespace.region);
+    pub(crate) fn found(key: &'v EncryptionKey, ctx: &RequestContext<'_>) -> Self {
+        let region = key.region.as_ref().unwrap_or(&ctx.namespace.region);
         let namespace = Namespace { account: key.account, region: region.clone() };
         Self::new(key_arn(&namespace, key.id), Some(key))
     }
 
     /// The ARN of the key that a request names, or, while there is none, that of what it names.
-    pub(crate) fn arn_of(target: &KeyTarget, view: &View<'_>) -> String {
-        let namespace = target.namespace(&view.namespace.region);
-        match (crate::pipeline::resource_id::find(target, view), &target.name) {
+    pub(crate) fn arn_of(target: &KeyTarget, ctx: &RequestContext<'_>) -> String {
+        let namespace = target.namespace(&ctx.namespace.region);
+        match (crate::pipeline::resource_id::find(target, ctx), &target.name) {
             (Ok(key), _) => key_arn(&namespace, key.id),
             (Err(_), KeyName::Id(id)) => key_arn(&namespace, id),
             (Err(_), KeyName::Alias(name)) => alias_arn(&namespace, name),

@@ -8,7 +8,7 @@ use types::{AccountId, ApiError, ErrorCode};
 
 use super::object::Object;
 use super::{Action, Conditions, Target, also_allowed};
-use crate::pipeline::View;
+use crate::pipeline::RequestContext;
 
 const NEEDS_MFA: &str = "A session that was begun without an MFA code may not call IAM.";
 const NO_CONSOLE: &str = "A session that was begun without an MFA code may not sign in to the console.";
@@ -24,8 +24,8 @@ pub(crate) struct RoleObject<'v> {
 }
 
 impl<'v> RoleObject<'v> {
-    pub(crate) fn of(arn: &'v str, view: &'v View<'_>) -> Self {
-        Self { arn: Cow::Borrowed(arn), role: view.state().role_of_arn(arn) }
+    pub(crate) fn of(arn: &'v str, ctx: &'v RequestContext<'_>) -> Self {
+        Self { arn: Cow::Borrowed(arn), role: ctx.state().role_of_arn(arn) }
     }
 
     /// The account whose policies can open it to others.
@@ -39,8 +39,8 @@ impl<'v> RoleObject<'v> {
 ///
 /// # Errors
 /// AccessDenied.
-pub(super) fn must_fit_session(view: &View<'_>, action: Action) -> Result<(), ApiError> {
-    let Some(session) = view.session.as_ref().filter(|session| session.is_of_long_term_credentials()) else {
+pub(super) fn must_fit_session(ctx: &RequestContext<'_>, action: Action) -> Result<(), ApiError> {
+    let Some(session) = ctx.session.as_ref().filter(|session| session.is_of_long_term_credentials()) else {
         return Ok(());
     };
     let text = match action.name().split_once(':') {
@@ -56,11 +56,11 @@ pub(super) fn must_fit_session(view: &View<'_>, action: Action) -> Result<(), Ap
 }
 
 /// The condition keys that only who calls in a session has.
-pub(super) fn of_session<'v>(conditions: &mut Conditions<'_, 'v>, view: &'v View<'_>) {
-    let Some(session) = &view.session else { return };
+pub(super) fn of_session<'v>(conditions: &mut Conditions<'_, 'v>, ctx: &'v RequestContext<'_>) {
+    let Some(session) = &ctx.session else { return };
     conditions.set_some("aws:TokenIssueTime", super::condition_keys::date(session.begun));
     conditions.flag("aws:MultiFactorAuthPresent", session.mfa.is_some());
-    let age = session.mfa.map(|at| view.now.since(at).as_secs().to_string());
+    let age = session.mfa.map(|at| ctx.now.since(at).as_secs().to_string());
     conditions.set_some("aws:MultiFactorAuthAge", age);
     conditions.set_some("aws:SourceIdentity", session.source_identity.as_deref());
     if let Some(federation) = &session.federation {
@@ -78,7 +78,7 @@ impl Target for ConsoleAccess {
         None
     }
 
-    fn object<'v>(&'v self, _: &'v View<'_>) -> Object<'v> {
+    fn object<'v>(&'v self, _: &'v RequestContext<'_>) -> Object<'v> {
         Object::Any
     }
 }
@@ -87,11 +87,11 @@ impl Target for ConsoleAccess {
 ///
 /// # Errors
 /// UnrecognizedClient, which sends the browser to the sign-in page.
-pub(crate) fn must_be_admitted(view: &View<'_>) -> Result<(), ApiError> {
-    if view.session.as_ref().is_none_or(|session| session.console.is_none()) {
+pub(crate) fn must_be_admitted(ctx: &RequestContext<'_>) -> Result<(), ApiError> {
+    if ctx.session.as_ref().is_none_or(|session| session.console.is_none()) {
         return Ok(());
     }
-    also_allowed(view, Action::ConsoleLogin, &ConsoleAccess).map_err(|error| match error.code {
+    also_allowed(ctx, Action::ConsoleLogin, &ConsoleAccess).map_err(|error| match error.code {
         ErrorCode::AccessDenied => ApiError::new(ErrorCode::UnrecognizedClient, error.message),
         _ => error,
     })

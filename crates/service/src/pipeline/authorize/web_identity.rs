@@ -10,7 +10,7 @@ use super::explain::told;
 use super::sessions::RoleObject;
 use super::{Action, Conditions, Decision};
 use crate::iam::messages::ExplainDecisionOutput;
-use crate::pipeline::View;
+use crate::pipeline::RequestContext;
 use crate::pipeline::caller::Caller;
 use crate::sts::web_identity::{Claim, WebIdentity};
 
@@ -66,7 +66,7 @@ impl RoleObject<'_> {
     /// that are filled in by default.
     pub(crate) fn explain_web_identity(
         &self,
-        view: &View<'_>,
+        ctx: &RequestContext<'_>,
         provider: &OidcProvider,
         action: Action,
         given: &[(String, Vec<String>)],
@@ -75,8 +75,8 @@ impl RoleObject<'_> {
         let mut keys = Conditions::new(&mut context);
         keys.flag("aws:SecureTransport", true);
         keys.flag("sts:RoleAuthorizedByIdp", false);
-        keys.set("aws:RequestedRegion", view.namespace.region.as_str());
-        of_provider_and_role(&mut keys, view.now, provider, self.role.map(Arc::as_ref));
+        keys.set("aws:RequestedRegion", ctx.namespace.region.as_str());
+        of_provider_and_role(&mut keys, ctx.now, provider, self.role.map(Arc::as_ref));
         for (key, values) in given {
             context.remove(key);
             context.set_many(key.as_str(), values.iter().map(String::as_str));

@@ -10,7 +10,7 @@ use crate::pipeline::audit::OpenRecord;
 use crate::pipeline::authorize::{Action, authorize};
 use crate::pipeline::replicated::Replicated;
 use crate::pipeline::resource_id::SecretTarget;
-use crate::pipeline::{Door, View};
+use crate::pipeline::{Pipeline, RequestContext};
 use crate::secrets::validate::DescribeSecretRequest;
 
 const SECRET_TYPE: &str = "AWS::SecretsManager::Secret";
@@ -21,8 +21,8 @@ const RESOURCE_OVERHEAD_BYTES: usize = 64;
 ///
 /// A record has a size limit, and it counts the secrets that do not fit. Existing secrets come first, so that invented
 /// names cannot displace them.
-pub(super) fn describe(request: &WatchRequest, view: &View<'_>, record: &mut OpenRecord<'_>) {
-    let mut resources: Vec<_> = request.targets.iter().map(|target| resource(&target.secret, view)).collect();
+pub(super) fn describe(request: &WatchRequest, ctx: &RequestContext<'_>, record: &mut OpenRecord<'_>) {
+    let mut resources: Vec<_> = request.targets.iter().map(|target| resource(&target.secret, ctx)).collect();
     resources.sort_by(|(exists, one), (other_exists, other)| (other_exists, &one.arn).cmp(&(exists, &other.arn)));
     resources.dedup_by(|(_, one), (_, other)| one.arn == other.arn);
     let (total, mut bytes) = (resources.len(), 0);
@@ -45,9 +45,9 @@ pub(super) fn describe(request: &WatchRequest, view: &View<'_>, record: &mut Ope
 
 /// Returns whether a secret exists in the caller's account, and its entry in the record. Secrets of other accounts are
 /// not looked up: the record must not reveal whether they exist.
-fn resource(target: &SecretTarget, view: &View<'_>) -> (bool, Resource) {
-    let (kind, account) = (SECRET_TYPE.to_owned(), Some(view.namespace.account));
-    match view.secret(target) {
+fn resource(target: &SecretTarget, ctx: &RequestContext<'_>) -> (bool, Resource) {
+    let (kind, account) = (SECRET_TYPE.to_owned(), Some(ctx.namespace.account));
+    match ctx.secret(target) {
         Ok(secret) => {
             (true, Resource { kind, arn: secret.arn.to_string(), name: Some(secret.name.to_string()), account })
         }
@@ -56,10 +56,10 @@ fn resource(target: &SecretTarget, view: &View<'_>) -> (bool, Resource) {
 }
 
 /// Records that the watcher may not describe a secret of its own account, and so does not get its value.
-pub(super) async fn record_denial<R: Replicated>(door: &Door<R>, secret: &Secret, view: &View<'_>) {
-    let mut record = door.open_record(Action::DescribeSecret, view.caller);
-    (record.principal, record.session) = (Some(view.principal.clone()), view.session.clone());
+pub(super) async fn record_denial<R: Replicated>(pipeline: &Pipeline<R>, secret: &Secret, ctx: &RequestContext<'_>) {
+    let mut record = pipeline.open_record(Action::DescribeSecret, ctx.caller);
+    (record.principal, record.session) = (Some(ctx.principal.clone()), ctx.session.clone());
     let request = DescribeSecretRequest { secret: target(&secret.arn) };
-    let decided = authorize(view, Action::DescribeSecret, &request, &mut record.decision).map(drop);
+    let decided = authorize(ctx, Action::DescribeSecret, &request, &mut record.decision).map(drop);
     let _denial = record.end(decided).await;
 }

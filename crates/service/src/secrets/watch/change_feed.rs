@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep};
 use types::limits;
 
 use super::Watchers;
-use crate::pipeline::Door;
+use crate::pipeline::Pipeline;
 use crate::pipeline::replicated::Replicated;
 
 /// Pause between two looks at the state. Changes in between are marked together.
@@ -21,20 +21,20 @@ const DECISION_PAUSE: Duration = Duration::from_secs(2);
 const FAR_APART: u64 = 1_000;
 
 /// Marks changes and passes read barriers until nobody watches.
-pub(super) async fn follow<R: Replicated>(door: Arc<Door<R>>) {
+pub(super) async fn follow<R: Replicated>(pipeline: Arc<Pipeline<R>>) {
     tokio::select! {
-        () = mark_changes(&door) => {}
-        () = confirm(&door) => {}
+        () = mark_changes(&pipeline) => {}
+        () = confirm(&pipeline) => {}
     }
 }
 
-async fn mark_changes<R: Replicated>(door: &Door<R>) {
-    let watchers = door.extension::<Arc<Watchers>>();
+async fn mark_changes<R: Replicated>(pipeline: &Pipeline<R>) {
+    let watchers = pipeline.extension::<Arc<Watchers>>();
     let mut seen = watchers.followed();
     let mut has_other_access = false;
     let mut decided = None::<Instant>;
     while watchers.are_there() {
-        let state = door.replicated.local_state();
+        let state = pipeline.replicated.local_state();
         if state.applied_index > seen.applied_index {
             has_other_access |= state.access_index > seen.applied_index;
             watchers.mark(state.clone(), changed(&state, &seen).as_deref());
@@ -58,12 +58,12 @@ fn changed(state: &Published, seen: &Published) -> Option<Vec<Arc<Secret>>> {
 }
 
 /// Passes a read barrier for all watchers together. One that hears nothing for a while knows that it may miss changes.
-async fn confirm<R: Replicated>(door: &Door<R>) {
+async fn confirm<R: Replicated>(pipeline: &Pipeline<R>) {
     loop {
         sleep(limits::WATCH_PROGRESS).await;
         let deadline = std::time::Instant::now() + limits::REQUEST_DEADLINE;
-        if let Ok(state) = door.replicated.read_barrier(deadline).await {
-            door.extension::<Arc<Watchers>>().confirm(state.applied_index);
+        if let Ok(state) = pipeline.replicated.read_barrier(deadline).await {
+            pipeline.extension::<Arc<Watchers>>().confirm(state.applied_index);
         }
     }
 }

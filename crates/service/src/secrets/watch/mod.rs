@@ -50,7 +50,7 @@ use crate::pipeline::audit::OpenRecord;
 use crate::pipeline::authorize::Action;
 use crate::pipeline::caller::Caller;
 use crate::pipeline::replicated::Replicated;
-use crate::pipeline::{Call, Door, DynRead, DynUseCase, View};
+use crate::pipeline::{Call, DynRead, DynUseCase, Pipeline, RequestContext};
 use crate::service::Service;
 
 pub(crate) use registry::{Watchers, share};
@@ -74,13 +74,13 @@ impl Service {
     /// Validation; AccessDenied for prefixes, if the caller may not list secrets; ServiceUnavailable without a quorum,
     /// and like Throttling when there are too many watches.
     pub async fn watch(&self, caller: Caller, input: WatchSecretsInput) -> Result<Watching, ApiError> {
-        Ok(Watch::begin(self.door.clone(), caller, input).await?.into_stream())
+        Ok(Watch::begin(self.pipeline.clone(), caller, input).await?.into_stream())
     }
 }
 
 /// One watch.
 pub(crate) struct Watch<R: Replicated + 'static> {
-    door: Arc<Door<R>>,
+    pipeline: Arc<Pipeline<R>>,
     caller: Caller,
     request: WatchRequest,
     place: Place,
@@ -145,13 +145,17 @@ impl<R: Replicated + 'static> Watch<R> {
     ///
     /// # Errors
     /// Errors of [`Service::watch`].
-    pub(crate) async fn begin(door: Arc<Door<R>>, caller: Caller, input: WatchSecretsInput) -> Result<Self, ApiError> {
+    pub(crate) async fn begin(
+        pipeline: Arc<Pipeline<R>>,
+        caller: Caller,
+        input: WatchSecretsInput,
+    ) -> Result<Self, ApiError> {
         let action = if input.name_prefixes.is_empty() { Action::DescribeSecret } else { Action::ListSecrets };
-        let mut record = door.open_record(action, &caller);
-        let begun = prepare(&door, &caller, input, &mut record).await;
+        let mut record = pipeline.open_record(action, &caller);
+        let begun = prepare(&pipeline, &caller, input, &mut record).await;
         let Begun { request, place, begun_at, history, stage, known_through } = record.end(begun).await?;
         Ok(Self {
-            door,
+            pipeline,
             caller,
             request,
             place,
@@ -235,14 +239,14 @@ impl<R: Replicated + 'static> Watch<R> {
     async fn look(&mut self) -> Result<(), ApiError> {
         let Taken { state, marks, is_confirmed } = self.place.take();
         self.caller.arrived = std::time::Instant::now();
-        let view = view_of(&self.door, &self.caller, state)?;
-        must_list(&self.request, &view)?;
+        let ctx = view_of(&self.pipeline, &self.caller, state)?;
+        must_list(&self.request, &ctx)?;
         let earlier = self.known_through;
-        let (is_first, now) = (self.stage == Stage::Begins, view.index());
+        let (is_first, now) = (self.stage == Stage::Begins, ctx.index());
         let is_all = is_first || marks.all;
         let secrets: BTreeSet<SecretUid> = match is_all {
             true => {
-                let found = self.request.find(&view, &mut self.place.reservation).await?;
+                let found = self.request.find(&ctx, &mut self.place.reservation).await?;
                 found.into_iter().chain(self.told.keys().copied()).collect()
             }
             false => marks.secrets,
@@ -254,17 +258,17 @@ impl<R: Replicated + 'static> Watch<R> {
             if count % request::SECRETS_A_TURN == request::SECRETS_A_TURN - 1 {
                 tokio::task::yield_now().await;
             }
-            let Some(secret) = view.state().secret(uid) else {
+            let Some(secret) = ctx.state().secret(uid) else {
                 if self.told.contains_key(&uid) {
-                    let index = view.state().gone(uid).map_or(now, |gone| gone.index);
+                    let index = ctx.state().gone(uid).map_or(now, |gone| gone.index);
                     due.push(Due { index, uid, is_there: false, is_news: true, may_be_known: true });
                 }
                 continue;
             };
-            let changed = changed_at(secret, &self.request, view.state().history());
+            let changed = changed_at(secret, &self.request, ctx.state().history());
             let is_new = earlier.is_none_or(|earlier| changed > earlier);
-            let may_gain = self.told.get(&uid) == Some(&false) && may_have_grant(secret, &view);
-            let is_same = !is_new && earlier.is_some() && !may_gain && has_same_access(secret, &view, since);
+            let may_gain = self.told.get(&uid) == Some(&false) && may_have_grant(secret, &ctx);
+            let is_same = !is_new && earlier.is_some() && !may_gain && has_same_access(secret, &ctx, since);
             if is_same && !is_first {
                 continue;
             }
@@ -273,9 +277,9 @@ impl<R: Replicated + 'static> Watch<R> {
             due.push(Due { index, uid, is_there: true, is_news, may_be_known: is_first && earlier.is_some() });
         }
         if let Some(earlier) = earlier.filter(|_| is_first) {
-            let (allowed, denied) = decide_targets(&self.request, &view).await?;
+            let (allowed, denied) = decide_targets(&self.request, &ctx).await?;
             self.denied = denied;
-            due.extend(gone_since(earlier, &self.request, &allowed, &view).await?);
+            due.extend(gone_since(earlier, &self.request, &allowed, &ctx).await?);
         }
         if is_all {
             self.decided_at = now;
@@ -295,16 +299,16 @@ impl<R: Replicated + 'static> Watch<R> {
         }
         self.caller.arrived = std::time::Instant::now();
         let state = self.place.followed();
-        let view = view_of(&self.door, &self.caller, state.clone())?;
-        must_list(&self.request, &view)?;
-        let sight = see(&self.request, due.uid, &view);
+        let ctx = view_of(&self.pipeline, &self.caller, state.clone())?;
+        must_list(&self.request, &ctx)?;
+        let sight = see(&self.request, due.uid, &ctx);
         // Large policies make a few decisions as expensive as a whole turn.
-        view.work.pause().await?;
+        ctx.work.pause().await?;
         let (secret, is_readable) = match sight {
             Sight::Shown { secret, is_readable } => (secret, is_readable),
             Sight::Missing => {
                 let was_known = self.told.remove(&due.uid).is_some() || due.may_be_known;
-                let gone = view.state().gone(due.uid).map(|gone| unseen(&gone.arn, gone.name.as_str()));
+                let gone = ctx.state().gone(due.uid).map(|gone| unseen(&gone.arn, gone.name.as_str()));
                 if was_known && gone.is_none() {
                     // So many others are gone since that this one is forgotten.
                     self.start_over();
@@ -321,8 +325,8 @@ impl<R: Replicated + 'static> Watch<R> {
                 let was_told = self.told.remove(&due.uid).is_some();
                 // Only the start of the watch and the loss of access are recorded, not each later change.
                 let is_requested = self.stage == Stage::Syncs && self.request.names(&secret);
-                if self.request.with_values && secret.namespace == view.namespace && (was_told || is_requested) {
-                    audit::record_denial(&self.door, &secret, &view).await;
+                if self.request.with_values && secret.namespace == ctx.namespace && (was_told || is_requested) {
+                    audit::record_denial(&self.pipeline, &secret, &ctx).await;
                 }
                 return Ok((was_told || may_know).then(|| unseen(&secret.arn, secret.name.as_str())));
             }
@@ -332,11 +336,11 @@ impl<R: Replicated + 'static> Watch<R> {
         if !due.is_news && !is_other {
             return Ok(None);
         }
-        let described = describe(&secret, view.state());
+        let described = describe(&secret, ctx.state());
         let current_version_id = secret.holder(&StagingLabel::Current).cloned();
         // A value that the watcher may not read is requested too, so that the denial has a record.
         let with_value = self.request.with_values && (is_readable || current_version_id.is_some());
-        let value = if with_value { value_on(&self.door, &self.caller, state, &secret.arn).await? } else { None };
+        let value = if with_value { value_on(&self.pipeline, &self.caller, state, &secret.arn).await? } else { None };
         let value = value.filter(|_| is_readable);
         Ok(Some(WatchEvent::Changed(Box::new(ChangedSecret {
             secret: described,
@@ -359,51 +363,51 @@ impl<R: Replicated + 'static> Watch<R> {
 
 /// Authenticates the caller, and finds the place where its watch begins.
 async fn prepare<R: Replicated + 'static>(
-    door: &Arc<Door<R>>,
+    pipeline: &Arc<Pipeline<R>>,
     caller: &Caller,
     input: WatchSecretsInput,
     record: &mut OpenRecord<'_>,
 ) -> Result<Begun, ApiError> {
-    let _turn = door.enter(caller)?;
-    let mut view = door.view_past_barrier(caller, record).await?;
-    door.throttle.charge(&view.principal, caller.arrived)?;
-    let mut request = WatchRequest::parse(input, &view.namespace)?;
-    audit::describe(&request, &view, record);
-    must_list(&request, &view)?;
-    if view.state().history().is_none() {
-        begin_history(door, &view).await?;
-        view = door.view_past_barrier(caller, record).await?;
+    let _turn = pipeline.enter(caller)?;
+    let mut ctx = pipeline.view_past_barrier(caller, record).await?;
+    pipeline.throttle.charge(&ctx.principal, caller.arrived)?;
+    let mut request = WatchRequest::parse(input, &ctx.namespace)?;
+    audit::describe(&request, &ctx, record);
+    must_list(&request, &ctx)?;
+    if ctx.state().history().is_none() {
+        begin_history(pipeline, &ctx).await?;
+        ctx = pipeline.view_past_barrier(caller, record).await?;
     }
-    let history = *view.state().history().ok_or(ErrorCode::ServiceUnavailable)?;
-    let name = history_name(&history, &view.principal);
+    let history = *ctx.state().history().ok_or(ErrorCode::ServiceUnavailable)?;
+    let name = history_name(&history, &ctx.principal);
     let earliest = history.since.max(history.forgotten_through);
-    let is_good = |(index, of): &&(u64, Vec<u8>)| *of == name && (earliest..=view.index()).contains(index);
+    let is_good = |(index, of): &&(u64, Vec<u8>)| *of == name && (earliest..=ctx.index()).contains(index);
     // The caller chooses the length of the history, so the watch does not keep it.
     let after = request.after.take();
     let known_through = after.as_ref().filter(is_good).map(|(index, _)| *index);
     let is_lost = after.is_some() && known_through.is_none();
-    let topics = request.topics(&view.namespace);
+    let topics = request.topics(&ctx.namespace);
     let headers = [&caller.user_agent, &caller.host, &caller.consistency].into_iter().flatten().map(String::len);
     let bytes = request.bytes() + headers.sum::<usize>();
     let (place, is_first) =
-        door.extension::<Arc<Watchers>>().join(door.replicated.local_state(), &view.principal, topics, bytes)?;
+        pipeline.extension::<Arc<Watchers>>().join(pipeline.replicated.local_state(), &ctx.principal, topics, bytes)?;
     if is_first {
-        tasks::spawn(change_feed::follow(door.clone()));
+        tasks::spawn(change_feed::follow(pipeline.clone()));
     }
     let stage = if is_lost { Stage::Resets } else { Stage::Begins };
-    Ok(Begun { request, place, begun_at: view.index(), history: name, stage, known_through })
+    Ok(Begun { request, place, begun_at: ctx.index(), history: name, stage, known_through })
 }
 
 /// Has the cluster remember changes from now on.
-async fn begin_history<R: Replicated>(door: &Door<R>, view: &View<'_>) -> Result<(), ApiError> {
+async fn begin_history<R: Replicated>(pipeline: &Pipeline<R>, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
     let proposal = Proposal {
-        id: ProposalId::new(view.index(), key_service::random()),
+        id: ProposalId::new(ctx.index(), key_service::random()),
         principal: Principal::System,
-        decided_at: view.index(),
+        decided_at: ctx.index(),
         command: Command::BeginHistory(BeginHistory { id: key_service::random() }),
     };
     // The state will show whether it was carried out.
-    let proposed = door.replicated.propose(proposal, view.deadline).await;
+    let proposed = pipeline.replicated.propose(proposal, ctx.deadline).await;
     proposed.map(drop).map_err(|_| ErrorCode::ServiceUnavailable.into())
 }
 
@@ -426,12 +430,12 @@ fn changed_at(secret: &Secret, request: &WatchRequest, history: Option<&History>
 /// it.
 async fn decide_targets<'r>(
     request: &'r WatchRequest,
-    view: &View<'_>,
+    ctx: &RequestContext<'_>,
 ) -> Result<(BTreeSet<&'r str>, Vec<UnseenSecret>), ApiError> {
     let (mut allowed, mut denied) = (BTreeSet::new(), Vec::new());
     for target in &request.targets {
-        view.work.pause().await?;
-        match (&target.secret.id, may_describe(target, view)) {
+        ctx.work.pause().await?;
+        match (&target.secret.id, may_describe(target, ctx)) {
             (SecretId::Name(name), true) => _ = allowed.insert(name.as_str()),
             (SecretId::Arn(arn), true) => _ = allowed.insert(arn.as_str()),
             (SecretId::Name(name), false) => denied.push(UnseenSecret { arn: None, name: Some(name.to_string()) }),
@@ -448,14 +452,14 @@ async fn gone_since(
     index: u64,
     request: &WatchRequest,
     allowed: &BTreeSet<&str>,
-    view: &View<'_>,
+    ctx: &RequestContext<'_>,
 ) -> Result<Vec<Due>, ApiError> {
     let mut due = Vec::new();
-    for gone in view.state().gone_after(index) {
-        view.work.steps.take(STEPS_PER_GONE_SECRET);
-        view.work.pause().await?;
+    for gone in ctx.state().gone_after(index) {
+        ctx.work.steps.take(STEPS_PER_GONE_SECRET);
+        ctx.work.pause().await?;
         let is_allowed = || allowed.contains(gone.name.as_str()) || allowed.contains(gone.arn.as_str());
-        if request.was_for(gone, &view.namespace) && (request.has_prefix_of(&gone.name) || is_allowed()) {
+        if request.was_for(gone, &ctx.namespace) && (request.has_prefix_of(&gone.name) || is_allowed()) {
             due.push(Due { index: gone.index, uid: gone.uid, is_there: false, is_news: true, may_be_known: true });
         }
     }
@@ -486,15 +490,15 @@ fn unseen(arn: &SecretArn, name: &str) -> WatchEvent {
 /// # Errors
 /// ServiceUnavailable, also where the record cannot be written: no value leaves the node without one.
 async fn value_on<R: Replicated>(
-    door: &Door<R>,
+    pipeline: &Pipeline<R>,
     caller: &Caller,
     state: Arc<Published>,
     arn: &SecretArn,
 ) -> Result<Option<GetSecretValueOutput>, ApiError> {
     let input = GetSecretValueInput { secret_id: Some(arn.as_str().to_owned()), ..GetSecretValueInput::default() };
     let mut asked = Call::<GetSecretValue>::new(input);
-    let mut record = door.open_record(Action::GetSecretValue, caller);
-    let read = read_recorded(door, caller, state, &mut asked, &mut record).await;
+    let mut record = pipeline.open_record(Action::GetSecretValue, caller);
+    let read = read_recorded(pipeline, caller, state, &mut asked, &mut record).await;
     if let (Ok(applied_index), Some(output)) = (&read, asked.output()) {
         record.answered(output, *applied_index);
     }
@@ -507,15 +511,15 @@ async fn value_on<R: Replicated>(
 
 /// Answers the log index of the state.
 async fn read_recorded<R: Replicated>(
-    door: &Door<R>,
+    pipeline: &Pipeline<R>,
     caller: &Caller,
     state: Arc<Published>,
     asked: &mut Call<GetSecretValue>,
     record: &mut OpenRecord<'_>,
 ) -> Result<u64, ApiError> {
-    let view = door.view(caller, state, record)?;
-    asked.parse(&view.namespace, record)?;
-    let view = view.abroad(Action::GetSecretValue, asked.target()?).unwrap_or(view);
-    asked.act(&view, &mut record.decision).await?;
-    Ok(view.index())
+    let ctx = pipeline.context(caller, state, record)?;
+    asked.parse(&ctx.namespace, record)?;
+    let ctx = ctx.abroad(Action::GetSecretValue, asked.target()?).unwrap_or(ctx);
+    asked.act(&ctx, &mut record.decision).await?;
+    Ok(ctx.index())
 }

@@ -8,7 +8,7 @@ use types::{ApiError, ErrorCode, NameError, Namespace, SecretArn, SecretId, Secr
 
 use super::capacity::Reservation;
 use super::registry::Topic;
-use crate::pipeline::View;
+use crate::pipeline::RequestContext;
 use crate::pipeline::validate::Constraints;
 use crate::secrets::messages::WatchSecretsInput;
 use crate::secrets::name_bounds;
@@ -128,10 +128,10 @@ impl WatchRequest {
     /// Those of [`Reservation::track`].
     pub(super) async fn find(
         &self,
-        view: &View<'_>,
+        ctx: &RequestContext<'_>,
         reservation: &mut Reservation,
     ) -> Result<BTreeSet<SecretUid>, ApiError> {
-        let (state, home) = (view.state(), &view.namespace);
+        let (state, home) = (ctx.state(), &ctx.namespace);
         let named = self.names.iter().filter_map(|name| state.secret_named(home, name));
         let by_arn = self.arns.iter().filter_map(|arn| state.secret_by_arn(arn));
         let mut found: BTreeSet<SecretUid> = named.chain(by_arn).map(uid_of).collect();

@@ -10,7 +10,7 @@ use crate::pipeline::authorize::{Action, Object, authorize, must_be_allowed};
 use crate::pipeline::caller::Caller;
 use crate::pipeline::replicated::Replicated;
 use crate::pipeline::resource_id::SecretTarget;
-use crate::pipeline::{Door, View};
+use crate::pipeline::{Pipeline, RequestContext};
 use crate::secrets::validate::{DescribeSecretRequest, GetSecretValueRequest};
 use crate::secrets::{has_same_keys, key_of_current, may_have_value_used};
 
@@ -38,49 +38,48 @@ pub(super) enum Sight {
 /// # Errors
 /// Errors of authentication; ServiceUnavailable on a node that is being sealed.
 pub(super) fn view_of<'a, R: Replicated>(
-    door: &'a Door<R>,
+    pipeline: &'a Pipeline<R>,
     caller: &'a Caller,
     published: Arc<consensus::Published>,
-) -> Result<View<'a>, ApiError> {
-    if (door.is_sealed)() {
+) -> Result<RequestContext<'a>, ApiError> {
+    if (pipeline.is_sealed)() {
         return Err(ApiError::new(ErrorCode::ServiceUnavailable, SEALED));
     }
-    let proved = door.authenticator.authenticate(&caller.credential, &published.state, door.clock.now())?;
+    let proved = pipeline.authenticator.authenticate(&caller.credential, &published.state, pipeline.clock.now())?;
     let first = || published.state.cluster().map(|cluster| cluster.account);
     let account = proved.principal.account().or_else(first).ok_or(ErrorCode::ServiceUnavailable)?;
     let namespace = Namespace { account, region: caller.region.clone() };
-    let mut view = door.own_view(caller, published, namespace);
-    (view.principal, view.session) = (proved.principal, proved.session);
-    Ok(view)
+    let mut ctx = pipeline.own_view(caller, published, namespace);
+    (ctx.principal, ctx.session) = (proved.principal, proved.session);
+    Ok(ctx)
 }
 
 /// Refuses prefixes to a caller that may not list secrets.
 ///
 /// # Errors
 /// AccessDenied.
-pub(super) fn must_list(request: &WatchRequest, view: &View<'_>) -> Result<(), ApiError> {
+pub(super) fn must_list(request: &WatchRequest, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
     if request.prefixes.is_empty() {
         return Ok(());
     }
-    must_be_allowed(view, Action::ListSecrets, &Object::Any, None).map(drop)
+    must_be_allowed(ctx, Action::ListSecrets, &Object::Any, None).map(drop)
 }
 
 /// Returns whether the caller may describe a secret that it has named. It is decided before any look whether there is
 /// one.
-pub(super) fn may_describe(target: &DescribeSecretRequest, view: &View<'_>) -> bool {
-    let abroad = view.abroad(Action::DescribeSecret, target);
-    authorize(abroad.as_ref().unwrap_or(view), Action::DescribeSecret, target, &mut None).is_ok()
+pub(super) fn may_describe(target: &DescribeSecretRequest, ctx: &RequestContext<'_>) -> bool {
+    let abroad = ctx.abroad(Action::DescribeSecret, target);
+    authorize(abroad.as_ref().unwrap_or(ctx), Action::DescribeSecret, target, &mut None).is_ok()
 }
 
 /// Looks at a secret as its watcher.
-pub(super) fn see(request: &WatchRequest, uid: SecretUid, view: &View<'_>) -> Sight {
-    let Some(secret) = view.state().secret(uid).filter(|secret| request.is_for(secret, &view.namespace)).cloned()
-    else {
+pub(super) fn see(request: &WatchRequest, uid: SecretUid, ctx: &RequestContext<'_>) -> Sight {
+    let Some(secret) = ctx.state().secret(uid).filter(|secret| request.is_for(secret, &ctx.namespace)).cloned() else {
         return Sight::Missing;
     };
     let target = DescribeSecretRequest { secret: target(&secret.arn) };
-    let abroad = view.abroad(Action::DescribeSecret, &target);
-    let here = abroad.as_ref().unwrap_or(view);
+    let abroad = ctx.abroad(Action::DescribeSecret, &target);
+    let here = abroad.as_ref().unwrap_or(ctx);
     // Another account's secret that does not let the caller in is not found at home.
     let is_allowed = authorize(here, Action::DescribeSecret, &target, &mut None).is_ok();
     if !is_allowed || here.secret(&target.secret).is_err() {
@@ -89,34 +88,34 @@ pub(super) fn see(request: &WatchRequest, uid: SecretUid, view: &View<'_>) -> Si
     if secret.is_scheduled_for_deletion() {
         return Sight::Scheduled(secret);
     }
-    let is_readable = may_read(&secret, view);
+    let is_readable = may_read(&secret, ctx);
     Sight::Shown { secret, is_readable }
 }
 
-fn may_read(secret: &Arc<Secret>, view: &View<'_>) -> bool {
-    if !key_of_current(secret, view.state()).is_some_and(|key| key.is_enabled()) {
+fn may_read(secret: &Arc<Secret>, ctx: &RequestContext<'_>) -> bool {
+    if !key_of_current(secret, ctx.state()).is_some_and(|key| key.is_enabled()) {
         return false;
     }
     let request = GetSecretValueRequest { secret: target(&secret.arn), version_id: None, version_stage: None };
-    let abroad = view.abroad(Action::GetSecretValue, &request);
-    let here = abroad.as_ref().unwrap_or(view);
+    let abroad = ctx.abroad(Action::GetSecretValue, &request);
+    let here = abroad.as_ref().unwrap_or(ctx);
     may_have_value_used(Action::GetSecretValue, &request, Some(secret.as_ref()), here).is_ok()
 }
 
 /// Returns whether nothing has changed since a log index that decides on what the watcher may see of a secret.
-pub(super) fn has_same_access(secret: &Arc<Secret>, view: &View<'_>, since: u64) -> bool {
-    has_same_principal(&view.principal, view, since)
-        && view.state().access_unchanged_since(secret, &view.principal, since)
-        && has_same_keys(secret, view.state(), since)
+pub(super) fn has_same_access(secret: &Arc<Secret>, ctx: &RequestContext<'_>, since: u64) -> bool {
+    has_same_principal(&ctx.principal, ctx, since)
+        && ctx.state().access_unchanged_since(secret, &ctx.principal, since)
+        && has_same_keys(secret, ctx.state(), since)
 }
 
 /// Returns whether a grant may let somebody read a secret's current value.
-pub(super) fn may_have_grant(secret: &Secret, view: &View<'_>) -> bool {
-    key_of_current(secret, view.state()).is_some_and(|key| view.state().grant_count(&key.id) > 0)
+pub(super) fn may_have_grant(secret: &Secret, ctx: &RequestContext<'_>) -> bool {
+    key_of_current(secret, ctx.state()).is_some_and(|key| ctx.state().grant_count(&key.id) > 0)
 }
 
-fn has_same_principal(principal: &Principal, view: &View<'_>, since: u64) -> bool {
-    !view.session_rests_on_tags() && view.state().principal_unchanged_since(principal, since)
+fn has_same_principal(principal: &Principal, ctx: &RequestContext<'_>, since: u64) -> bool {
+    !ctx.session_rests_on_tags() && ctx.state().principal_unchanged_since(principal, since)
 }
 
 pub(super) fn target(arn: &SecretArn) -> SecretTarget {

@@ -20,7 +20,7 @@ impl Service {
     /// cluster itself: `ports` are those of this node that are not in its membership. It is called once, before any
     /// request.
     pub fn fetch_keys_from(&self, sources: Destinations, ports: Vec<u16>) {
-        self.door.extension::<IdentityProviders>().limit(self.reach(sources, ports));
+        self.pipeline.extension::<IdentityProviders>().limit(self.reach(sources, ports));
     }
 }
 
@@ -43,7 +43,7 @@ use crate::pipeline::authorize::web_identity::may_assume_with_web_identity;
 use crate::pipeline::caller::{Answer, Caller};
 use crate::pipeline::egress::Destinations;
 use crate::pipeline::replicated::Replicated;
-use crate::pipeline::{Door, deadline};
+use crate::pipeline::{Pipeline, deadline};
 use crate::service::Service;
 
 pub(crate) use claim_keys::Claim;
@@ -69,7 +69,7 @@ pub(crate) struct WebIdentity<'a> {
     pub(crate) is_role_authorized: bool,
 }
 
-impl<R: Replicated> Door<R> {
+impl<R: Replicated> Pipeline<R> {
     /// AssumeRoleWithWebIdentity: the one operation whose caller is not known. The proof is in the request.
     pub(crate) async fn assume_role_with_web_identity(
         &self,

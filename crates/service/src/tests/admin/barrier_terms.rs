@@ -17,7 +17,7 @@ use crate::iam::messages::{CreateOpenIDConnectProviderInput, UpdateOpenIDConnect
 use crate::iam::{CreateOpenIDConnectProvider, UpdateOpenIDConnectProviderTokenReview};
 use crate::kms::CreateKey;
 use crate::kms::messages::CreateKeyInput;
-use crate::pipeline::Door;
+use crate::pipeline::Pipeline;
 use crate::pipeline::consistency::RelaxedReads;
 use crate::pipeline::replicated::Replicated;
 use crate::pipeline::throttle::ServiceLimits;
@@ -135,7 +135,7 @@ impl TermKeeper for Keeper {
 struct Leader {
     world: World,
     nodes: Nodes,
-    door: Door<Nodes>,
+    pipeline: Pipeline<Nodes>,
     keeper: Arc<Keeper>,
     health: Arc<TermsHealth>,
     turns: Turns,
@@ -166,23 +166,23 @@ impl Leader {
             compacted: Arc::default(),
             raft_term: Arc::new(AtomicU64::new(3)),
         };
-        let door = new_pipeline(
+        let pipeline = new_pipeline(
             nodes.clone(),
             world.barrier.clone(),
             vec![region("us-east-1")],
-            world.door.clock.clone(),
+            world.pipeline.clock.clone(),
             world.records.clone(),
             ServiceLimits::default(),
             RelaxedReads::default(),
         );
         let health = Arc::<TermsHealth>::default();
         let turns = Turns::new(keeper.clone(), bounds, Some(Duration::ZERO), health.clone());
-        Self { world, nodes, door, keeper, health, turns }
+        Self { world, nodes, pipeline, keeper, health, turns }
     }
 
     /// One turn, after which every node that answers has taken what was applied.
     async fn turn(&mut self) -> bool {
-        let goes_on = self.turns.take(&self.door).await;
+        let goes_on = self.turns.take(&self.pipeline).await;
         self.settle();
         goes_on
     }
@@ -272,7 +272,7 @@ async fn a_term_that_is_old_enough_is_followed_and_retired_and_all_stays_readabl
         version_id: None,
         version_stage: None,
     };
-    let read = leader.door.read::<GetSecretValue>(&by_key, input).await.unwrap().output;
+    let read = leader.pipeline.read::<GetSecretValue>(&by_key, input).await.unwrap().output;
     assert!(matches!(&read.value, SecretValue::String(value) if value.expose_secret() == b"value"));
     assert!(!leader.turn().await, "there is nothing more to do");
     assert_eq!(account(), leader.world.state().cluster().unwrap().account);
@@ -355,7 +355,7 @@ async fn no_term_is_retired_while_a_member_may_need_it() {
                 leader.nodes.told.lock().unwrap().insert(NodeId(2), case(&said));
             }
             // `turn` would have the member take the term.
-            assert!(!leader.turns.take(&leader.door).await);
+            assert!(!leader.turns.take(&leader.pipeline).await);
         }
         assert_eq!(leader.oldest_and_newest(), (1, 2));
         assert!(leader.nodes.compacted.lock().unwrap().is_empty());

@@ -52,11 +52,11 @@ async fn recover(
         new_name: new_name.map(|name| SecretName::parse(name).unwrap()),
         token: token("recovered"),
     };
-    let mut record = world.door.open_record(Action::ReadBackup, caller);
-    let view = world.door.view(caller, world.cluster.local_state(), &mut record).unwrap();
-    let planned = plan(request, ("the backup", seen), &view, &mut record.decision);
+    let mut record = world.pipeline.open_record(Action::ReadBackup, caller);
+    let ctx = world.pipeline.context(caller, world.cluster.local_state(), &mut record).unwrap();
+    let planned = plan(request, ("the backup", seen), &ctx, &mut record.decision);
     let recovery = record.end(planned).await?;
-    Ok(recovery.store(&world.door, caller).await?.policy_restored)
+    Ok(recovery.store(&world.pipeline, caller).await?.policy_restored)
 }
 
 async fn by_root(people: &People, backup: &[u8], new_name: Option<&str>) -> Result<bool, ApiError> {
@@ -120,10 +120,10 @@ async fn a_key_that_is_gone_opens_nothing_of_a_backup() {
     let seen = find(open(&backup), &world.barrier, named("db"), &Arc::downgrade(&waiting)).unwrap();
     assert_eq!(seen.at, START);
     let other = World::without_bootstrap();
-    let mut view = other.door.own_view(&other.caller, other.cluster.local_state(), home());
-    view.principal = types::Principal::Root(home().account);
+    let mut ctx = other.pipeline.own_view(&other.caller, other.cluster.local_state(), home());
+    ctx.principal = types::Principal::Root(home().account);
     let saved = SavedSecret::new("db", seen.secret.unwrap(), None, seen.current).unwrap();
-    let refused = saved_value(&authorize(&view, Action::GetSecretValue, &saved, &mut None).unwrap(), &view);
+    let refused = saved_value(&authorize(&ctx, Action::GetSecretValue, &saved, &mut None).unwrap(), &ctx);
     assert_eq!(refused.unwrap_err().code, ErrorCode::DecryptionFailure);
 
     let nobody = Arc::downgrade(&Arc::new(()));

@@ -106,16 +106,16 @@ async fn sign_in_filters_find_failures_and_missing_mfa() {
 #[tokio::test]
 async fn role_switch_and_sign_out_are_console_events() {
     let people = people();
-    let door = &people.world.door;
+    let pipeline = &people.world.pipeline;
     let user = sign_in(&people, access_key(USER_SECRET), TIMES).await.unwrap();
-    door.sign_out(&user).await.unwrap();
+    pipeline.sign_out(&user).await.unwrap();
     let user = sign_in(&people, access_key(USER_SECRET), TIMES).await.unwrap();
     let (role_arn, role_session_name) = (text("arn:aws:iam::123456789012:role/app"), text("ann"));
     let input = AssumeRoleInput { role_arn, role_session_name, ..Default::default() };
-    let role = door.write::<AssumeRole>(&user, input).await.unwrap().output.credentials;
+    let role = pipeline.write::<AssumeRole>(&user, input).await.unwrap().output.credentials;
     let id = role.access_key_id.as_str().to_owned();
     let way = SignIn::Role { id, secret: role.secret_access_key, token: role.session_token };
-    Box::pin(door.sign_in(user, way, TIMES)).await.unwrap();
+    Box::pin(pipeline.sign_in(user, way, TIMES)).await.unwrap();
 
     let names = found_names(&people, "{ $.eventType = AwsConsoleSignIn && $.responseElements.* = Success }");
     assert_eq!(names, "ConsoleLogin ConsoleLogout ConsoleLogin SwitchRole");
@@ -150,7 +150,7 @@ async fn every_operation_in_a_filter_is_recorded_under_its_name() {
             let operation = Operation::of_aws(service, name).unwrap();
             people
                 .world
-                .door
+                .pipeline
                 .refuse::<()>(
                     operation,
                     crate::operations::action_of(operation),

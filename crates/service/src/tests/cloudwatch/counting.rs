@@ -18,7 +18,7 @@ const DESCRIBES: &str = "{ $.eventName = DescribeSecret }";
 
 async fn count_trail(world: &World) {
     let (node, end) = world.trail.ends().pop_first().unwrap();
-    count(&world.door, node, end).await;
+    count(&world.pipeline, node, end).await;
 }
 
 /// Creates a filter whose metric has the filter's name.
@@ -70,7 +70,7 @@ async fn unserved_region_becomes_no_key() {
     let world = World::new();
     for region in ["typo-a", "typo-b", "us-east-1"] {
         let (caller, input) = (caller(certificate(ROOT_URI), region), DescribeSecretInput { secret_id: text("x") });
-        world.door.read::<DescribeSecret>(&caller, input).await.unwrap_err();
+        world.pipeline.read::<DescribeSecret>(&caller, input).await.unwrap_err();
     }
     count_trail(&world).await;
     let state = world.state();
@@ -108,7 +108,7 @@ async fn dimensions_from_requests_leave_series_for_other_filters() {
     put_filter(&world, "by-request", DESCRIBES, Some("$.requestID")).await;
     put_filter(&world, "last", "{ $.requestID = id-999 }", None).await;
     let (state, mut budgets) = (world.state(), FilterBudgets::default());
-    let mut tally = Tally::new(&state, &world.door.regions, &mut budgets);
+    let mut tally = Tally::new(&state, &world.pipeline.regions, &mut budgets);
     (0..1_000).for_each(|number| tally.add(&located(0, format!("id-{number}"))));
     assert_eq!(tally.dropped_points(), BTreeMap::from([((account(), "Quota"), 100)]));
     world.cluster.lock().commit(Command::CountRecords(tally.into_report(NodeId(9), 0, 1))).unwrap();
@@ -121,7 +121,7 @@ async fn expensive_filter_is_cut_off_until_its_budget_refills() {
     put_filter(&world, "expensive", &"e ".repeat(250), None).await;
     let (state, mut budgets) = (world.state(), FilterBudgets::default());
     let mut dropped_at = |seconds| {
-        let mut tally = Tally::new(&state, &world.door.regions, &mut budgets);
+        let mut tally = Tally::new(&state, &world.pipeline.regions, &mut budgets);
         (0..20).for_each(|_| tally.add(&located(seconds, "a".repeat(64 << 10))));
         tally.dropped_points().contains_key(&(account(), "Budget"))
     };

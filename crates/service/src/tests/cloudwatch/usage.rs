@@ -33,7 +33,7 @@ async fn tag(world: &World, name: &str, team: &str) {
 /// Counts the trail as two leaders do that do not know of each other.
 async fn count_twice(world: &World) {
     let (node, end): (NodeId, u64) = world.trail.ends().pop_first().unwrap();
-    tokio::join!(count(&world.door, node, end), count(&world.door, node, end));
+    tokio::join!(count(&world.pipeline, node, end), count(&world.pipeline, node, end));
 }
 
 #[tokio::test]

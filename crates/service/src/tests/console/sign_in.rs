@@ -51,7 +51,7 @@ pub(crate) fn people() -> People {
     people.allow("*", "*");
     people
         .world
-        .door
+        .pipeline
         .extension::<OnceLock<ConsolePlace>>()
         .get_or_init(|| ConsolePlace { url: String::new(), certificate: Box::new(|| None) });
     people
@@ -59,21 +59,22 @@ pub(crate) fn people() -> People {
 
 pub(crate) async fn give_password(people: &People, user: &str, password: &str) -> Result<(), ApiError> {
     let input = CreateLoginProfileInput { user_name: text(user), password: bytes(password), ..Default::default() };
-    people.world.door.create_login_profile(&people.world.caller, input).await.map(drop)
+    people.world.pipeline.create_login_profile(&people.world.caller, input).await.map(drop)
 }
 
 /// Signs in, and returns the browser that has the cookie.
 pub(crate) async fn sign_in(people: &People, way: SignIn, times: SessionTimes) -> Result<Caller, ApiError> {
-    let cookie = Box::pin(people.world.door.sign_in(caller(Credential::Nothing, "us-east-1"), way, times)).await?;
+    let cookie = Box::pin(people.world.pipeline.sign_in(caller(Credential::Nothing, "us-east-1"), way, times)).await?;
     Ok(caller(Credential::Console(cookie), "us-east-1"))
 }
 
 pub(crate) async fn is_served(people: &People, browser: &Caller) -> bool {
-    people.world.door.read::<SearchSecrets>(browser, SearchSecretsInput::default()).await.is_ok()
+    people.world.pipeline.read::<SearchSecrets>(browser, SearchSecretsInput::default()).await.is_ok()
 }
 
 pub(crate) async fn link(people: &People, maker: &Caller) -> impl Fn() -> SignIn + use<> {
-    let link = people.world.door.write::<CreateConsoleLink>(maker, CreateConsoleLinkInput::default()).await.unwrap();
+    let link =
+        people.world.pipeline.write::<CreateConsoleLink>(maker, CreateConsoleLinkInput::default()).await.unwrap();
     move || SignIn::Link(Plaintext::copy_from(link.output.token.expose_secret()))
 }
 
@@ -108,7 +109,7 @@ async fn a_session_ends_when_it_is_idle_or_old_or_signed_out() {
     let never_idle = SessionTimes { idle: Duration::from_hours(36), ..TIMES };
     let old = sign_in(&people, access_key(USER_SECRET), never_idle).await.unwrap();
     let signed_out = sign_in(&people, access_key(USER_SECRET), never_idle).await.unwrap();
-    people.world.door.sign_out(&signed_out).await.unwrap();
+    people.world.pipeline.sign_out(&signed_out).await.unwrap();
     for (minutes, expected) in [(29, [true, true]), (2, [false, true]), (448, [false, true]), (2, [false, false])] {
         people.world.pass_minutes(minutes);
         assert_eq!([is_served(&people, &idle).await, is_served(&people, &old).await], expected);
@@ -119,20 +120,20 @@ async fn a_session_ends_when_it_is_idle_or_old_or_signed_out() {
 #[tokio::test]
 async fn a_session_ends_with_its_password() {
     let people = people();
-    let (door, root) = (&people.world.door, &people.world.caller);
+    let (pipeline, root) = (&people.world.pipeline, &people.world.caller);
     give_password(&people, "ann", PASSWORD).await.unwrap();
     let by_key = sign_in(&people, access_key(USER_SECRET), TIMES).await.unwrap();
 
     let first = sign_in(&people, password("ann", PASSWORD), TIMES).await.unwrap();
     let change = |old| ChangePasswordInput { old_password: bytes(old), new_password: bytes("second password") };
-    assert_eq!(code(door.change_password(&first, change("a guess")).await), Some(ErrorCode::AccessDenied));
+    assert_eq!(code(pipeline.change_password(&first, change("a guess")).await), Some(ErrorCode::AccessDenied));
     assert!(is_served(&people, &first).await);
-    door.change_password(&first, change(PASSWORD)).await.unwrap();
+    pipeline.change_password(&first, change(PASSWORD)).await.unwrap();
     assert!(!is_served(&people, &first).await);
 
     let second = sign_in(&people, password("ann", "second password"), TIMES).await.unwrap();
     let third = UpdateLoginProfileInput { user_name: text("ann"), password: bytes(PASSWORD), ..Default::default() };
-    door.update_login_profile(root, third).await.unwrap();
+    pipeline.update_login_profile(root, third).await.unwrap();
     assert!(!is_served(&people, &second).await);
     assert!(is_served(&people, &by_key).await);
 }
@@ -166,20 +167,21 @@ async fn a_link_is_good_once_and_for_a_minute() {
 #[tokio::test]
 async fn a_switch_to_a_role_outlasts_neither_the_password_nor_the_first_session() {
     let people = people();
-    let door = &people.world.door;
+    let pipeline = &people.world.pipeline;
     people.change(put(people.role, r#"{"Effect":"Allow","Action":"*","Resource":"*"}"#)).unwrap();
     give_password(&people, "ann", PASSWORD).await.unwrap();
     let as_role = async |whole| {
         let user = sign_in(&people, password("ann", PASSWORD), SessionTimes { whole, ..TIMES }).await.unwrap();
         let (role_arn, role_session_name) = (text("arn:aws:iam::123456789012:role/app"), text("ann"));
         let input = AssumeRoleInput { role_arn, role_session_name, ..Default::default() };
-        let got = door.write::<AssumeRole>(&user, input).await.unwrap().output.credentials;
+        let got = pipeline.write::<AssumeRole>(&user, input).await.unwrap().output.credentials;
         let way = SignIn::Role {
             id: got.access_key_id.as_str().to_owned(),
             secret: got.secret_access_key,
             token: got.session_token,
         };
-        let role = caller(Credential::Console(Box::pin(door.sign_in(user, way, TIMES)).await.unwrap()), "us-east-1");
+        let role =
+            caller(Credential::Console(Box::pin(pipeline.sign_in(user, way, TIMES)).await.unwrap()), "us-east-1");
         assert!(is_served(&people, &role).await);
         role
     };

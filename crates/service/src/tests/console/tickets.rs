@@ -89,7 +89,7 @@ async fn downgrade_revives_no_session_or_link() {
     let people = people();
     let used_link = link(&people, &people.ann).await;
     let signed_out = sign_in(&people, used_link(), TIMES).await.unwrap();
-    people.world.door.sign_out(&signed_out).await.unwrap();
+    people.world.pipeline.sign_out(&signed_out).await.unwrap();
     let open = sign_in_by_key(&people).await;
 
     for (levels, is_open_valid) in [(&[2][..], true), (&[3], true), (&[2, 1, 2], false), (&[3], false)] {

@@ -42,7 +42,7 @@ async fn unknown_inactive_and_wrong_keys_take_the_same_work() {
         let check = Counted { id, verified: verified.clone() };
         let caller = caller(Credential::Signature(Arc::new(check)), "us-east-1");
         let input = GetSecretValueInput { secret_id: text("db"), ..Default::default() };
-        let error = people.world.door.read::<GetSecretValue>(&caller, input).await.unwrap_err();
+        let error = people.world.pipeline.read::<GetSecretValue>(&caller, input).await.unwrap_err();
         (error.code, verified.load(Ordering::Relaxed))
     };
     assert_eq!(ask("AKIANOBODY").await, (ErrorCode::UnrecognizedClient, 1));
@@ -59,11 +59,11 @@ async fn the_secret_of_an_access_key_is_dropped_with_the_key() {
     people.allow("*", "*");
     people.get("db").await.unwrap();
     let state = || people.world.cluster.lock().committed_state();
-    people.world.door.forget_unusable(&state());
-    assert_eq!(people.world.door.authenticator.opened(), 1);
+    people.world.pipeline.forget_unusable(&state());
+    assert_eq!(people.world.pipeline.authenticator.opened(), 1);
     people.change(IdentityChange::DeleteAccessKey(AccessKeyId::parse(USER_KEY).unwrap())).unwrap();
-    people.world.door.forget_unusable(&state());
-    assert_eq!(people.world.door.authenticator.opened(), 0);
+    people.world.pipeline.forget_unusable(&state());
+    assert_eq!(people.world.pipeline.authenticator.opened(), 0);
 }
 
 #[tokio::test]
@@ -75,7 +75,7 @@ async fn the_last_use_of_a_key_is_dated_to_the_hour() {
     let proposals = || people.world.cluster.lock().proposals;
     let use_key = async || {
         people.get("db").await.unwrap();
-        people.world.door.key_uses.propose().await;
+        people.world.pipeline.key_uses.propose().await;
     };
     assert!(last_used().is_none());
     use_key().await;

@@ -51,7 +51,7 @@ async fn a_certificate_is_bound_by_who_may_speak_for_its_holder_and_acts_as_that
     let app = caller(certificate(APP), "us-east-1");
     let get = async || {
         let input = GetSecretValueInput { secret_id: text("db"), ..Default::default() };
-        people.world.door.read::<GetSecretValue>(&app, input).await
+        people.world.pipeline.read::<GetSecretValue>(&app, input).await
     };
     get().await.unwrap();
     let again = people.write::<BindCertificate>(to_role(APP, "app", Some("pod-2"))).await.unwrap_err();
@@ -73,7 +73,7 @@ async fn the_command_that_binds_a_certificate_can_be_pasted_into_a_shell() {
     let people = People::new();
     let nobody = caller(certificate("spiffe://corp/app?of='a'&b"), "us-east-1");
     let input = GetSecretValueInput { secret_id: text("db"), ..Default::default() };
-    let refused = people.world.door.read::<GetSecretValue>(&nobody, input).await.unwrap_err();
+    let refused = people.world.pipeline.read::<GetSecretValue>(&nobody, input).await.unwrap_err();
     let option = r"--certificate-uri 'spiffe://corp/app?of='\''a'\''&b' --user-name";
     assert!(refused.message.contains(option), "{refused}");
 }
@@ -86,14 +86,14 @@ async fn sessions_end_on_both_fronts_with_the_binding_that_they_were_begun_by() 
     people.change(put(people.role, READ)).unwrap();
     people.write::<BindCertificate>(to_user(APP, "ann")).await.unwrap();
     let app = caller(certificate(APP), "us-east-1");
-    let begun = people.world.door.write::<GetSessionToken>(&app, GetSessionTokenInput::default()).await.unwrap();
+    let begun = people.world.pipeline.write::<GetSessionToken>(&app, GetSessionTokenInput::default()).await.unwrap();
     let signer = signer(&begun.output.credentials);
     let role = AssumeRoleInput {
         role_arn: text("arn:aws:iam::123456789012:role/app"),
         role_session_name: text("night"),
         ..AssumeRoleInput::default()
     };
-    let assumed = people.world.door.write::<AssumeRole>(&signer, role).await.unwrap();
+    let assumed = people.world.pipeline.write::<AssumeRole>(&signer, role).await.unwrap();
     let token = begun.output.credentials.session_token;
     let with_certificate = caller(Credential::CertificateWithSession { uri: APP.to_owned(), token }, "us-east-1");
     let callers = [with_certificate, signer, self::signer(&assumed.output.credentials)];
@@ -101,7 +101,8 @@ async fn sessions_end_on_both_fronts_with_the_binding_that_they_were_begun_by() 
         let mut refusals = Vec::new();
         for caller in &callers {
             let input = GetSecretValueInput { secret_id: text("db"), ..Default::default() };
-            refusals.push(people.world.door.read::<GetSecretValue>(caller, input).await.err().map(|error| error.code));
+            refusals
+                .push(people.world.pipeline.read::<GetSecretValue>(caller, input).await.err().map(|error| error.code));
         }
         refusals
     };
@@ -124,7 +125,7 @@ async fn what_authenticates_root_is_changed_by_root_alone_and_never_to_nothing()
 
     people.change(IdentityChange::UnbindCertificate(CertificateName::Uri(ROOT_URI.into()))).unwrap();
     let second = caller(certificate(SECOND), "us-east-1");
-    let last = people.world.door.write::<UnbindCertificate>(&second, unbind(SECOND)).await.unwrap_err();
+    let last = people.world.pipeline.write::<UnbindCertificate>(&second, unbind(SECOND)).await.unwrap_err();
     assert_eq!(last.code, ErrorCode::DeleteConflict);
 }
 

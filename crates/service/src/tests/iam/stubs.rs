@@ -48,7 +48,7 @@ async fn ask(
         let Some(Slot::Text(given)) = ::api::Input::slot(&mut asked.input, place) else { panic!("no text") };
         *given = text(name);
     }
-    world.door.run_read(caller, &mut asked).await?;
+    world.pipeline.run_read(caller, &mut asked).await?;
     let mut names = Names::default();
     asked.members(&mut names);
     Ok(names.0)

@@ -194,5 +194,5 @@ fn code<T>(result: Result<T, ApiError>) -> Option<ErrorCode> {
 
 /// A turn of the leader's own work.
 async fn work(world: &World) -> Turn {
-    Work::default().turn_here(&world.door).await
+    Work::default().turn_here(&world.pipeline).await
 }

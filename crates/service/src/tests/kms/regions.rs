@@ -9,7 +9,7 @@ const FAR: &str = "us-west-2";
 /// A cluster that serves a third region too.
 fn world() -> World {
     let mut world = World::new();
-    world.door.regions.push(region(FAR));
+    world.pipeline.regions.push(region(FAR));
     world
 }
 

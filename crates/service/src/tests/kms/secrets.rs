@@ -243,13 +243,13 @@ async fn opened_material_goes_when_its_key_may_not_be_used_any_more() {
     let opened = || {
         let state = world.state();
         let key = state.encryption_key(&key.parse().unwrap()).unwrap();
-        std::sync::Arc::downgrade(&world.door.vault().material(key, 1).unwrap())
+        std::sync::Arc::downgrade(&world.pipeline.vault().material(key, 1).unwrap())
     };
     let kept = opened();
-    world.door.vault().forget_unusable(&world.state());
+    world.pipeline.vault().forget_unusable(&world.state());
     assert!(kept.upgrade().is_some());
     disable(&world, &key).await.unwrap();
-    world.door.vault().forget_unusable(&world.state());
+    world.pipeline.vault().forget_unusable(&world.state());
     assert!(kept.upgrade().is_none());
     enable(&world, &key).await.unwrap();
     assert!(decrypt(&world, None, &blob, &[]).await.is_ok());

@@ -73,7 +73,7 @@ async fn without_a_record_no_value_leaves_and_nothing_is_changed() {
     let mut world = World::new();
     world.create("db", Some("one")).await.unwrap();
     let full = Arc::new(Full { is_known: AtomicBool::new(true) });
-    world.door.recording.trail = full.clone();
+    world.pipeline.recording.trail = full.clone();
     let is_told = |error: ApiError, code| {
         assert_eq!(error.code, code, "{error}");
         assert!(error.message.contains(REASON), "{error}");
@@ -145,7 +145,7 @@ async fn a_read_that_a_crash_cut_off_has_one_record_with_its_caller_and_its_secr
     let (dir, mut people) = (tempfile::tempdir().unwrap(), People::new());
     people.world.create("prod/db", Some("one")).await.unwrap();
     people.allow("secretsmanager:GetSecretValue", "*");
-    people.world.door.recording.trail = Arc::new(CutOff(on_disk(dir.path(), &people.world)));
+    people.world.pipeline.recording.trail = Arc::new(CutOff(on_disk(dir.path(), &people.world)));
     people.get("prod/db").await.unwrap();
 
     let everything = Search {
@@ -159,10 +159,10 @@ async fn a_read_that_a_crash_cut_off_has_one_record_with_its_caller_and_its_secr
     };
     for start in 1..=3 {
         // The one before lets go of its files first.
-        people.world.door.recording.trail = people.world.trail.clone();
+        people.world.pipeline.recording.trail = people.world.trail.clone();
         let trail = Arc::new(on_disk(dir.path(), &people.world));
-        people.world.door.recording.trail = trail.clone();
-        people.world.door.recording.end_unfinished(&people.world.state());
+        people.world.pipeline.recording.trail = trail.clone();
+        people.world.pipeline.recording.end_unfinished(&people.world.state());
         if start == 2 {
             people.get("prod/db").await.unwrap();
         }
@@ -291,7 +291,7 @@ async fn a_request_that_is_not_read_is_recorded_by_its_operation() {
     let mut world = World::new();
     let error = ApiError::from(ErrorCode::Serialization);
     world
-        .door
+        .pipeline
         .refuse::<()>(operation::<RetryRotationInput>(), Action::RotateSecret, &world.caller, error)
         .await
         .unwrap_err();

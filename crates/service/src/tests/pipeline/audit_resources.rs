@@ -51,7 +51,7 @@ fn fill(message: &Message, input: &mut dyn Input, value: &str) {
 async fn denied_record(world: &World, operation: &'static Operation, value: &str) -> Record {
     let mut request = Request::new(operation);
     fill(operation.request, request.input(), value);
-    let mut record = world.door.open_record(action_of(operation), &world.caller);
+    let mut record = world.pipeline.open_record(action_of(operation), &world.caller);
     record.principal = Some(Principal::Root(account()));
     record.decision = Some(Decision::without_policy(Effect::Deny, policy::Layer::Identity));
     record.asked(operation, request.input());
@@ -140,7 +140,7 @@ async fn subscription_is_recorded_with_the_host_and_without_the_token() {
         endpoint: text("https://hooks.example/canary?token=canary"),
         ..Default::default()
     };
-    assert!(world.door.subscribe(&world.caller, input).await.is_err());
+    assert!(world.pipeline.subscribe(&world.caller, input).await.is_err());
     let record = last(&world);
     assert!(record.resources[0].arn.ends_with(":alerts"));
     assert!(record.parameters.contains(&("endpointHost".to_owned(), Value::Text("hooks.example".to_owned()))));

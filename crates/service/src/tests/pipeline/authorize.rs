@@ -483,12 +483,12 @@ async fn a_certificate_acts_as_the_role_that_it_is_bound_to() {
         .unwrap();
     let app = caller(certificate("spiffe://corp/app"), "us-east-1");
     let get = || GetSecretValueInput { secret_id: text("db"), ..Default::default() };
-    people.world.door.read::<GetSecretValue>(&app, get()).await.unwrap();
+    people.world.pipeline.read::<GetSecretValue>(&app, get()).await.unwrap();
     let delete = DeleteSecretInput { secret_id: text("db"), ..Default::default() };
-    let refused = denied(people.world.door.write::<DeleteSecret>(&app, delete).await).unwrap();
+    let refused = denied(people.world.pipeline.write::<DeleteSecret>(&app, delete).await).unwrap();
     assert!(refused.starts_with("User: arn:aws:sts::123456789012:assumed-role/app/pod-1 is not"), "{refused}");
     people.change(IdentityChange::UnbindCertificate(name)).unwrap();
-    let unbound = people.world.door.read::<GetSecretValue>(&app, get()).await.unwrap_err();
+    let unbound = people.world.pipeline.read::<GetSecretValue>(&app, get()).await.unwrap_err();
     assert_eq!(unbound.code, ErrorCode::UnrecognizedClient);
 }
 
@@ -504,7 +504,7 @@ async fn keys_of_access_that_are_unknown_inactive_or_wrong() {
     let get = || GetSecretValueInput { secret_id: text("db"), ..Default::default() };
     let by = async |id: &str, secret: &[u8]| {
         let caller = caller(signed(id, secret), "us-east-1");
-        people.world.door.read::<GetSecretValue>(&caller, get()).await.map(drop)
+        people.world.pipeline.read::<GetSecretValue>(&caller, get()).await.map(drop)
     };
     by(USER_KEY, USER_SECRET).await.unwrap();
     assert_eq!(by(USER_KEY, b"another").await.unwrap_err().code, ErrorCode::InvalidSignature);

@@ -47,7 +47,8 @@ async fn nothing_is_written_on_a_tag_that_is_gone() {
 #[tokio::test]
 async fn a_stale_read_is_not_allowed_by_a_tag_that_is_gone() {
     let (mut people, tag) = of_the_blue_team().await;
-    people.world.door.relaxed_reads = RelaxedReads { lease: false, stale_max_age: Some(Duration::from_secs(3_600)) };
+    people.world.pipeline.relaxed_reads =
+        RelaxedReads { lease: false, stale_max_age: Some(Duration::from_secs(3_600)) };
     people.ann.consistency = Some("stale; max-age=60".to_owned());
     people.get("db").await.unwrap();
     people.world.lag();
@@ -63,7 +64,8 @@ async fn nor_does_it_pass_by_what_the_secret_itself_denies() {
     let red = r#"{"Effect":"Deny","Principal":"*","Action":"secretsmanager:GetSecretValue","Resource":"*",
         "Condition":{"StringEquals":{"aws:ResourceTag/team":"red"}}}"#;
     people.secret_policy(secret_id.as_str(), red).await.unwrap();
-    people.world.door.relaxed_reads = RelaxedReads { lease: false, stale_max_age: Some(Duration::from_secs(3_600)) };
+    people.world.pipeline.relaxed_reads =
+        RelaxedReads { lease: false, stale_max_age: Some(Duration::from_secs(3_600)) };
     people.ann.consistency = Some("stale; max-age=60".to_owned());
     people.get("db").await.unwrap();
     people.world.lag();

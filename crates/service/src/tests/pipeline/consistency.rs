@@ -31,7 +31,7 @@ fn switched_on() -> RelaxedReads {
 }
 
 async fn answer<U: Read>(world: &World, input: U::Input) -> Result<Answer<U::Output>, ApiError> {
-    world.door.read::<U>(&world.caller, input).await
+    world.pipeline.read::<U>(&world.caller, input).await
 }
 
 fn secret_id() -> Option<String> {
@@ -57,7 +57,7 @@ async fn what_is_not_switched_on_is_refused_and_says_so() {
         assert_eq!(error.code, ErrorCode::InvalidRequest);
         assert!(error.message.contains("switched off") && error.message.contains(key), "{}", error.message);
         // One does not switch the other on.
-        world.door.relaxed_reads = match consistency {
+        world.pipeline.relaxed_reads = match consistency {
             "lease" => RelaxedReads { lease: false, ..switched_on() },
             _ => RelaxedReads { stale_max_age: None, ..switched_on() },
         };
@@ -68,7 +68,7 @@ async fn what_is_not_switched_on_is_refused_and_says_so() {
 #[tokio::test]
 async fn a_stale_read_shows_older_data_and_how_old() {
     let mut world = behind(STALE).await;
-    world.door.relaxed_reads = switched_on();
+    world.pipeline.relaxed_reads = switched_on();
     assert_eq!(value(&world).await.unwrap(), (b"old".to_vec(), Some(AGE)));
     world.caller.consistency = Some("stale; max-age=4".to_owned());
     assert_eq!(value(&world).await.unwrap(), (b"new".to_vec(), Some(Duration::ZERO)));
@@ -78,7 +78,7 @@ async fn a_stale_read_shows_older_data_and_how_old() {
 async fn a_bound_above_the_nodes_own_counts_as_that_one() {
     for consistency in ["stale", STALE] {
         let mut world = behind(consistency).await;
-        world.door.relaxed_reads = RelaxedReads { lease: false, stale_max_age: Some(AGE / 2) };
+        world.pipeline.relaxed_reads = RelaxedReads { lease: false, stale_max_age: Some(AGE / 2) };
         assert_eq!(value(&world).await.unwrap().0, b"new");
     }
 }
@@ -87,7 +87,7 @@ async fn a_bound_above_the_nodes_own_counts_as_that_one() {
 async fn without_being_asked_or_under_a_lease_a_read_is_linearizable() {
     for consistency in [None, Some("linearizable"), Some("lease")] {
         let mut world = behind("stale").await;
-        world.door.relaxed_reads = switched_on();
+        world.pipeline.relaxed_reads = switched_on();
         world.caller.consistency = consistency.map(str::to_owned);
         assert_eq!(value(&world).await.unwrap(), (b"new".to_vec(), None));
     }
@@ -96,7 +96,7 @@ async fn without_being_asked_or_under_a_lease_a_read_is_linearizable() {
 #[tokio::test]
 async fn an_unknown_consistency_is_told_to_whoever_is_known() {
     let mut world = behind("eventual").await;
-    world.door.relaxed_reads = switched_on();
+    world.pipeline.relaxed_reads = switched_on();
     let error = value(&world).await.unwrap_err();
     assert_eq!(error.code, ErrorCode::Validation);
     assert!(error.message.contains("x-conclave-consistency") && !error.message.contains("eventual"));
@@ -110,7 +110,7 @@ async fn an_unknown_consistency_is_told_to_whoever_is_known() {
 #[tokio::test]
 async fn every_read_of_secrets_may_be_stale_and_nothing_else() {
     let mut world = behind(STALE).await;
-    world.door.relaxed_reads = switched_on();
+    world.pipeline.relaxed_reads = switched_on();
     let described = answer::<DescribeSecret>(&world, DescribeSecretInput { secret_id: secret_id() }).await.unwrap();
     assert_eq!((described.age, described.output.version_ids_to_stages.len()), (Some(AGE), 1));
     let listed = answer::<ListSecrets>(&world, ListSecretsInput::default()).await.unwrap();
@@ -122,7 +122,7 @@ async fn every_read_of_secrets_may_be_stale_and_nothing_else() {
     let password = answer::<GetRandomPassword>(&world, GetRandomPasswordInput::default()).await.unwrap();
     assert_eq!(password.age, None);
     // Where nothing can be relaxed, nothing is refused either.
-    world.door.relaxed_reads = RelaxedReads::default();
+    world.pipeline.relaxed_reads = RelaxedReads::default();
     assert!(answer::<GetRandomPassword>(&world, GetRandomPasswordInput::default()).await.is_ok());
     world.put("s", &token("v3"), "newer", &[]).await.unwrap();
 }
@@ -131,7 +131,7 @@ async fn every_read_of_secrets_may_be_stale_and_nothing_else() {
 #[tokio::test]
 async fn no_stale_read_is_served_to_whom_it_would_not_be_served_now() {
     let mut world = behind(STALE).await;
-    world.door.relaxed_reads = switched_on();
+    world.pipeline.relaxed_reads = switched_on();
     value(&world).await.unwrap();
     world.cluster.lock().rewrite(|record| match record {
         Record::Binding(binding) => {
@@ -147,7 +147,7 @@ async fn no_stale_read_is_served_to_whom_it_would_not_be_served_now() {
 async fn relaxed_reads_need_a_permission_of_their_own() {
     for (consistency, action) in [(STALE, "conclave:StaleRead"), ("lease", "conclave:LeaseRead")] {
         let mut world = behind(consistency).await;
-        world.door.relaxed_reads = switched_on();
+        world.pipeline.relaxed_reads = switched_on();
         world.cluster.lock().commit(powerless_user(user_id())).unwrap();
         world.cluster.lock().rewrite(|record| match record {
             Record::Binding(binding) => {

@@ -253,7 +253,7 @@ async fn every_request_is_recorded_also_one_whose_caller_went_away() {
     world.get("missing").await.unwrap_err();
 
     let never = Stalled;
-    let door = new_pipeline(
+    let pipeline = new_pipeline(
         never,
         world.barrier.clone(),
         vec![crate::tests::support::world::region("us-east-1")],
@@ -263,7 +263,7 @@ async fn every_request_is_recorded_also_one_whose_caller_went_away() {
         RelaxedReads::default(),
     );
     let input = GetSecretValueInput { secret_id: text("s"), ..GetSecretValueInput::default() };
-    let mut read = Box::pin(door.read::<GetSecretValue>(&world.caller, input));
+    let mut read = Box::pin(pipeline.read::<GetSecretValue>(&world.caller, input));
     assert!(read.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
     drop(read);
 
@@ -394,9 +394,9 @@ async fn an_answer_says_which_state_it_shows() {
         secret_string: bytes("one"),
         ..CreateSecretInput::default()
     };
-    let written = world.door.write::<CreateSecret>(&world.caller, input).await.unwrap().applied_index;
+    let written = world.pipeline.write::<CreateSecret>(&world.caller, input).await.unwrap().applied_index;
     let input = GetSecretValueInput { secret_id: text("s"), ..GetSecretValueInput::default() };
-    let read = world.door.read::<GetSecretValue>(&world.caller, input).await.unwrap().applied_index;
+    let read = world.pipeline.read::<GetSecretValue>(&world.caller, input).await.unwrap().applied_index;
     assert!(written > 0 && read >= written);
 }
 
@@ -414,13 +414,13 @@ async fn what_was_wrong_with_a_request_is_told_to_its_proven_sender_only() {
     let mut world = World::new();
     let wrong = || ApiError::from(ErrorCode::Serialization);
     let refused = world
-        .door
+        .pipeline
         .refuse::<()>(operation::<GetSecretValueInput>(), Action::GetSecretValue, &world.caller, wrong())
         .await;
     assert_eq!(refused.unwrap_err().code, ErrorCode::Serialization);
     world.caller = caller(signed(ACCESS_KEY, b"wrong"), "us-east-1");
     let refused = world
-        .door
+        .pipeline
         .refuse::<()>(operation::<GetSecretValueInput>(), Action::GetSecretValue, &world.caller, wrong())
         .await;
     assert_eq!(refused.unwrap_err().code, ErrorCode::InvalidSignature);

@@ -48,7 +48,7 @@ async fn who_is_over_the_ceiling_is_throttled_and_recorded_and_nothing_is_done()
     assert_eq!(world.put("s", &token("v2"), "two", &[]).await.unwrap_err().code, ErrorCode::Throttling);
     let malformed = ApiError::from(ErrorCode::Serialization);
     let refused = world
-        .door
+        .pipeline
         .refuse::<()>(operation::<GetSecretValueInput>(), Action::GetSecretValue, &world.caller, malformed)
         .await;
     assert_eq!(refused.unwrap_err().code, ErrorCode::Throttling);

@@ -49,7 +49,7 @@ impl Rotator for One {
 /// A world with the secret `a`, whose value is `v1`, that knows the function.
 async fn world() -> World {
     let mut world = World::new();
-    world.door.extensions.insert(RotationState::new(Arc::new(One)));
+    world.pipeline.extensions.insert(RotationState::new(Arc::new(One)));
     world.create("a", Some("v1")).await.unwrap();
     world
 }

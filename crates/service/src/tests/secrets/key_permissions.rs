@@ -87,8 +87,8 @@ async fn a_rotator_is_tried_with_a_secret_only_for_who_may_read_it() {
     let change = |statements: &str| crate::tests::support::principals::put(people.user, statements);
     let (without_secret, with_both) = (change(only_test), change(WITH_KEYS));
     let (cluster, ann) = (people.world.cluster.clone(), people.ann);
-    let door = Arc::new(people.world.door);
-    let tried = async || try_rotator(&door, &ann, "pg", text("db")).await;
+    let pipeline = Arc::new(people.world.pipeline);
+    let tried = async || try_rotator(&pipeline, &ann, "pg", text("db")).await;
 
     assert_eq!(denied(tried().await).as_deref(), Some(NO_KEY));
     cluster.lock().commit(crate::tests::support::principals::command(without_secret)).unwrap();

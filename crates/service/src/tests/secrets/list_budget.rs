@@ -24,12 +24,12 @@ async fn world() -> World {
 
 /// Lists with so many steps.
 async fn list(world: &World, steps: u64, input: ListSecretsInput) -> Result<ListSecretsOutput, ApiError> {
-    let mut record = world.door.open_record(Action::ListSecrets, &world.caller);
-    let mut view = world.door.view_past_barrier(&world.caller, &mut record).await?;
-    view.work = Arc::new(Work::new(Steps::new(steps), Instant::now() + Duration::from_secs(3_600)));
-    let request = ListSecrets::parse(input, &view.namespace)?;
-    let request = authorize(&view, Action::ListSecrets, &request, &mut record.decision)?;
-    ListSecrets::act(request, &view).await
+    let mut record = world.pipeline.open_record(Action::ListSecrets, &world.caller);
+    let mut ctx = world.pipeline.view_past_barrier(&world.caller, &mut record).await?;
+    ctx.work = Arc::new(Work::new(Steps::new(steps), Instant::now() + Duration::from_secs(3_600)));
+    let request = ListSecrets::parse(input, &ctx.namespace)?;
+    let request = authorize(&ctx, Action::ListSecrets, &request, &mut record.decision)?;
+    ListSecrets::act(request, &ctx).await
 }
 
 #[tokio::test]

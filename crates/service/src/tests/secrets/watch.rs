@@ -9,7 +9,7 @@ use types::{AccessKeyId, ApiError, ErrorCode};
 
 use crate::kms::messages::{CreateGrantInput, DisableKeyInput, EnableKeyInput};
 use crate::kms::{CreateGrant, DisableKey, EnableKey};
-use crate::pipeline::Door;
+use crate::pipeline::Pipeline;
 use crate::pipeline::caller::{Caller, Credential};
 use crate::pipeline::consistency::RelaxedReads;
 use crate::pipeline::throttle::ServiceLimits;
@@ -28,8 +28,8 @@ const GET: &str = r#"{"Effect":"Allow","Action":"secretsmanager:GetSecretValue",
 const DECRYPT: &str = r#"{"Effect":"Allow","Action":"kms:Decrypt","Resource":"*"}"#;
 
 /// Another node of the cluster.
-fn node(world: &World) -> Arc<Door<Arc<Cluster>>> {
-    let (regions, clock) = (world.door.regions.clone(), world.door.clock.clone());
+fn node(world: &World) -> Arc<Pipeline<Arc<Cluster>>> {
+    let (regions, clock) = (world.pipeline.regions.clone(), world.pipeline.clock.clone());
     let (limits, reads) = (ServiceLimits::default(), RelaxedReads::default());
     let cluster = world.cluster.clone();
     Arc::new(new_pipeline(cluster, world.barrier.clone(), regions, clock, world.records.clone(), limits, reads))
@@ -370,9 +370,9 @@ async fn a_watch_is_for_something_and_within_its_bounds() {
 
 /// Opens a watch on a node that writes to the world's audit trail.
 async fn audited_watch(world: &World, input: WatchSecretsInput) -> Watched {
-    let mut door = node(world);
-    Arc::get_mut(&mut door).unwrap().recording.trail = world.trail.clone();
-    Watch::begin(door, ann(), input).await.unwrap()
+    let mut pipeline = node(world);
+    Arc::get_mut(&mut pipeline).unwrap().recording.trail = world.trail.clone();
+    Watch::begin(pipeline, ann(), input).await.unwrap()
 }
 
 #[tokio::test(start_paused = true)]
@@ -412,18 +412,18 @@ async fn withheld_value_leaves_an_access_denied_record() {
 #[tokio::test(start_paused = true)]
 async fn names_of_watches_are_charged() {
     let people = People::new();
-    let door = node(&people.world);
+    let pipeline = node(&people.world);
     let input = WatchSecretsInput { secret_ids: vec!["n".repeat(512); 1_000], ..Default::default() };
     let mut watches = Vec::new();
     let error = loop {
         assert!(watches.len() < 64, "a principal without permissions holds too much memory");
-        match Watch::begin(door.clone(), ann(), input.clone()).await {
+        match Watch::begin(pipeline.clone(), ann(), input.clone()).await {
             Ok(watch) => watches.push(watch),
             Err(error) => break error,
         }
     };
     assert_eq!(error.code, ErrorCode::Throttling);
-    assert!(Watch::begin(door.clone(), root(), input.clone()).await.is_ok());
+    assert!(Watch::begin(pipeline.clone(), root(), input.clone()).await.is_ok());
     watches.pop();
-    assert!(Watch::begin(door, ann(), input).await.is_ok());
+    assert!(Watch::begin(pipeline, ann(), input).await.is_ok());
 }

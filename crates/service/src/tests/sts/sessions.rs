@@ -115,11 +115,11 @@ impl People {
     }
 
     async fn read<U: Read>(&self, caller: &Caller, input: U::Input) -> Result<U::Output, ApiError> {
-        self.world.door.read::<U>(caller, input).await.map(|answer| answer.output)
+        self.world.pipeline.read::<U>(caller, input).await.map(|answer| answer.output)
     }
 
     async fn write<U: Write>(&self, caller: &Caller, input: U::Input) -> Result<U::Output, ApiError> {
-        self.world.door.write::<U>(caller, input).await.map(|answer| answer.output)
+        self.world.pipeline.write::<U>(caller, input).await.map(|answer| answer.output)
     }
 
     async fn assume(&self, caller: &Caller, input: AssumeRoleInput) -> Result<Caller, ApiError> {
@@ -289,7 +289,7 @@ async fn only_its_own_cluster_takes_a_token_and_only_as_it_was() {
     let barrier = Arc::new(key_service::Barrier::ephemeral(ClusterId([2; 16])));
     let world = World::with_barrier(crate::pipeline::throttle::ServiceLimits::default(), barrier);
     let elsewhere = with(access_key_id.clone(), secret, String::from_utf8(token.to_vec()).unwrap());
-    let refused = world.door.read::<GetCallerIdentity>(&elsewhere, GetCallerIdentityInput {}).await;
+    let refused = world.pipeline.read::<GetCallerIdentity>(&elsewhere, GetCallerIdentityInput {}).await;
     assert_eq!(code_of(refused), Some(ErrorCode::UnrecognizedClient));
 
     people.world.pass_hours(1);

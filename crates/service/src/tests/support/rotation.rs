@@ -10,7 +10,7 @@ use state::{RotationJob, RotationResult, Secret, State};
 use types::{Namespace, SecretArn, SecretId, Timestamp, VersionId};
 
 use super::world::{Cluster, World, home, text, token};
-use crate::pipeline::Door;
+use crate::pipeline::Pipeline;
 use crate::pipeline::audit::rotation_event::RotationEvent;
 use crate::pipeline::audit::{Record, Recorder};
 use crate::pipeline::consistency::RelaxedReads;
@@ -201,7 +201,7 @@ pub(crate) struct Stage {
     pub(crate) leader: Leader,
     pub(crate) rotator: Arc<Scripted>,
     pub(crate) events: Arc<Events>,
-    _nodes: Vec<Arc<Door<Member>>>,
+    _nodes: Vec<Arc<Pipeline<Member>>>,
 }
 
 impl Stage {
@@ -224,16 +224,16 @@ impl Stage {
         let events = Arc::new(Events::default());
         let nodes = [1, 2].map(|id| {
             let member = Member { cluster: world.cluster.clone(), leader: leader.clone(), id };
-            let (regions, clock) = (world.door.regions.clone(), world.door.clock.clone());
+            let (regions, clock) = (world.pipeline.regions.clone(), world.pipeline.clock.clone());
             let limits = (ServiceLimits::default(), RelaxedReads::default());
-            let mut door =
+            let mut pipeline =
                 new_pipeline(member, world.barrier.clone(), regions, clock, events.clone(), limits.0, limits.1);
-            door.extensions.insert(RotationState::new(functions.clone()));
-            let door = Arc::new(door);
-            tokio::spawn(crate::rotation::run(Arc::downgrade(&door), settings.clone()));
-            door
+            pipeline.extensions.insert(RotationState::new(functions.clone()));
+            let pipeline = Arc::new(pipeline);
+            tokio::spawn(crate::rotation::run(Arc::downgrade(&pipeline), settings.clone()));
+            pipeline
         });
-        world.door.extensions.insert(RotationState::new(functions));
+        world.pipeline.extensions.insert(RotationState::new(functions));
         world.create("a", Some("v1")).await.unwrap();
         let stage = Self { world, leader, rotator, events, _nodes: nodes.into() };
         // The first look of a leader tells of nothing: it is what was before.

@@ -21,7 +21,7 @@ use crate::pipeline::caller::{Caller, Credential, SignatureCheck};
 use crate::pipeline::consistency::RelaxedReads;
 use crate::pipeline::replicated::Replicated;
 use crate::pipeline::throttle::ServiceLimits;
-use crate::pipeline::{Door, Read, Write};
+use crate::pipeline::{Pipeline, Read, Write};
 use crate::secrets::messages::{
     CreateSecretInput, CreateSecretOutput, DeleteSecretInput, DeleteSecretOutput, DescribeSecretInput,
     GetSecretValueInput, GetSecretValueOutput, PutSecretValueInput, PutSecretValueOutput, SecretDescription,
@@ -320,7 +320,7 @@ pub(crate) fn signed(id: &str, secret: &[u8]) -> Credential {
 /// One node's door, and the cluster behind it.
 pub(crate) struct World {
     pub(crate) cluster: Arc<Cluster>,
-    pub(crate) door: Door<Arc<Cluster>>,
+    pub(crate) pipeline: Pipeline<Arc<Cluster>>,
     pub(crate) barrier: Arc<Barrier>,
     pub(crate) records: Arc<Records>,
     pub(crate) trail: Arc<MemoryTrail>,
@@ -362,12 +362,12 @@ impl World {
         let regions = vec![region("us-east-1"), region("eu-central-1")];
         let clock = Arc::new(FixedClock(AtomicU64::new(START.as_millis())));
         let reads = RelaxedReads::default();
-        let mut door =
+        let mut pipeline =
             new_pipeline(cluster.clone(), barrier.clone(), regions, clock.clone(), records.clone(), limits, reads);
         let trail = Arc::new(MemoryTrail::default());
-        door.recording.trail = trail.clone();
+        pipeline.recording.trail = trail.clone();
         let caller = caller(Credential::Certificate(ROOT_URI.to_owned()), "us-east-1");
-        Self { cluster, door, barrier, records, trail, caller, clock }
+        Self { cluster, pipeline, barrier, records, trail, caller, clock }
     }
 
     /// From now on this node gets nothing new before it passes the barrier.
@@ -425,11 +425,11 @@ impl World {
     }
 
     pub(crate) async fn read<U: Read>(&self, input: U::Input) -> Result<U::Output, ApiError> {
-        self.door.read::<U>(&self.caller, input).await.map(|answer| answer.output)
+        self.pipeline.read::<U>(&self.caller, input).await.map(|answer| answer.output)
     }
 
     pub(crate) async fn write<U: Write>(&self, input: U::Input) -> Result<U::Output, ApiError> {
-        self.door.write::<U>(&self.caller, input).await.map(|answer| answer.output)
+        self.pipeline.write::<U>(&self.caller, input).await.map(|answer| answer.output)
     }
 
     pub(crate) async fn create(&self, name: &str, value: Option<&str>) -> Result<CreateSecretOutput, ApiError> {

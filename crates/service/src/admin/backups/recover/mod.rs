@@ -93,11 +93,11 @@ impl Service {
         caller: &Caller,
         input: RecoverSecretInput,
     ) -> Result<Answer<RecoverSecretOutput>, ApiError> {
-        let mut record = self.door.open_record(Action::ReadBackup, caller);
+        let mut record = self.pipeline.open_record(Action::ReadBackup, caller);
         let read = Box::pin(self.read_backup(caller, input, &mut record)).await;
         let (recovery, backup, backup_at) = record.end(read).await?;
         let Stored { arn, name, version_id, policy_restored, applied_index } =
-            Box::pin(recovery.store(&self.door, &caller.arriving_now())).await?;
+            Box::pin(recovery.store(&self.pipeline, &caller.arriving_now())).await?;
         let output = RecoverSecretOutput { arn, name, version_id, backup, backup_at, policy_restored };
         Ok(Answer { output, applied_index, age: None })
     }
@@ -114,11 +114,11 @@ impl Service {
 
         // The search may have taken the time of the request, and rights may have ended meanwhile.
         let caller = caller.arriving_now();
-        let _turn = self.door.enter(&caller)?;
+        let _turn = self.pipeline.enter(&caller)?;
         record.work = Work::until(deadline(&caller));
-        let view = self.door.view_past_barrier(&caller, record).await?;
+        let ctx = self.pipeline.view_past_barrier(&caller, record).await?;
         let at = seen.at;
-        let recovery = plan(search.request, (&backup, seen), &view, &mut record.decision)?;
+        let recovery = plan(search.request, (&backup, seen), &ctx, &mut record.decision)?;
         Ok((recovery, backup, at))
     }
 
@@ -129,32 +129,35 @@ impl Service {
         input: &mut RecoverSecretInput,
         record: &mut OpenRecord<'_>,
     ) -> Result<Search, ApiError> {
-        let _turn = self.door.enter(caller)?;
+        let _turn = self.pipeline.enter(caller)?;
         record.must_be_recordable()?;
-        let view = self.door.view_past_barrier(caller, record).await?;
+        let ctx = self.pipeline.view_past_barrier(caller, record).await?;
         input.show(record);
-        let request = parse(input, &view.namespace)?;
-        may_read_backups(&request, &view, &mut record.decision)?;
+        let request = parse(input, &ctx.namespace)?;
+        may_read_backups(&request, &ctx, &mut record.decision)?;
         let at = input.at_ms.and_then(|at| u64::try_from(at).ok()).map(Timestamp::from_millis);
         let at = at.ok_or_else(|| ApiError::validation("at_ms: it is the time whose value is wanted"))?;
-        let schedule = view.state().backup_schedule().ok_or_else(|| refused(NO_SCHEDULE.to_owned()))?;
-        Ok(Search { request, namespace: view.namespace.clone(), at, terms: schedule.terms.clone() })
+        let schedule = ctx.state().backup_schedule().ok_or_else(|| refused(NO_SCHEDULE.to_owned()))?;
+        Ok(Search { request, namespace: ctx.namespace.clone(), at, terms: schedule.terms.clone() })
     }
 
     /// Finds the secret in the last backup before the time.
     async fn search(&self, search: &Search, principal: Option<&types::Principal>) -> Result<(String, Seen), ApiError> {
         let failed = |error: PlaceError| refused(format!("The backup cannot be read: {}.", error.with_causes()));
-        let turn =
-            self.door.extension::<BackupState>().searches.try_acquire(principal.map(crate::secrets::watch::share), 1);
+        let turn = self
+            .pipeline
+            .extension::<BackupState>()
+            .searches
+            .try_acquire(principal.map(crate::secrets::watch::share), 1);
         let turn = turn.map_err(|_| ApiError::new(ErrorCode::ServiceUnavailable, BUSY))?;
-        let place = destination::of(&self.door, &search.terms).await.map_err(refused)?;
+        let place = destination::of(&self.pipeline, &search.terms).await.map_err(refused)?;
         let listing = place.list_of(self.replica().cluster()).await.map_err(failed)?;
         let found = choose(&listing, search.at)?;
         let backup = found.file.display().to_string();
         let failed = |error: PlaceError| refused(format!("Cannot read {backup}: {}.", error.with_causes()));
         let file = place.open(&found.file, &Meter::default()).await.map_err(failed)?;
 
-        let (barrier, caller_waits) = (self.door.shared_barrier(), Arc::new(()));
+        let (barrier, caller_waits) = (self.pipeline.shared_barrier(), Arc::new(()));
         let (waits, namespace, id) =
             (Arc::downgrade(&caller_waits), search.namespace.clone(), search.request.secret.id.clone());
         let found = tasks::blocking(move || {

@@ -9,7 +9,7 @@ use super::Seen;
 use super::protection::Protection;
 use super::writes::{Destination, Recovery};
 use crate::admin::cluster::OfCluster;
-use crate::pipeline::View;
+use crate::pipeline::RequestContext;
 use crate::pipeline::authorize::{Action, Decision, also_allowed, authorize, recorded_resource};
 use crate::pipeline::resource_id::SecretTarget;
 use crate::rotation::rotators::may_read;
@@ -27,12 +27,12 @@ pub(crate) struct RecoverRequest {
 /// Decides on `conclave:ReadBackup`. The audit record names the secret even if the request ends here.
 pub(super) fn may_read_backups(
     request: &RecoverRequest,
-    view: &View<'_>,
+    ctx: &RequestContext<'_>,
     trace: &mut Option<Decision>,
 ) -> Result<(), ApiError> {
-    let decided = authorize(view, Action::ReadBackup, &OfCluster, trace).map(drop);
+    let decided = authorize(ctx, Action::ReadBackup, &OfCluster, trace).map(drop);
     if let Some(decision) = trace {
-        decision.resource = recorded_resource(view, &CurrentValue::Named(&request.secret));
+        decision.resource = recorded_resource(ctx, &CurrentValue::Named(&request.secret));
     }
     decided
 }
@@ -44,43 +44,43 @@ pub(super) fn may_read_backups(
 pub(crate) fn plan(
     request: RecoverRequest,
     (backup, seen): (&str, Seen),
-    view: &View<'_>,
+    ctx: &RequestContext<'_>,
     trace: &mut Option<Decision>,
 ) -> Result<Recovery, ApiError> {
-    may_read_backups(&request, view, trace)?;
+    may_read_backups(&request, ctx, trace)?;
     let Some(secret) = seen.secret else {
         // As in a read, a missing secret looks like a forbidden one.
-        authorize(view, Action::GetSecretValue, &CurrentValue::Named(&request.secret), trace)?;
+        authorize(ctx, Action::GetSecretValue, &CurrentValue::Named(&request.secret), trace)?;
         let message = format!("Secrets Manager can't find the specified secret in {backup}.");
         return Err(ApiError::new(ErrorCode::ResourceNotFound, message));
     };
     let name = request.new_name.as_ref().unwrap_or(&secret.name);
-    let existing = existing(&request, name, view);
+    let existing = existing(&request, name, ctx);
     let is_in_place = existing.is_some_and(|existing| existing.arn == secret.arn);
 
     let saved = SavedSecret::new(&request.secret.given, secret.clone(), seen.policy.as_ref(), seen.current)?;
-    let action = needed_action(&request, &secret, is_in_place, view)?;
-    let value = saved_value(&authorize(view, action, &saved, trace)?, view)?;
+    let action = needed_action(&request, &secret, is_in_place, ctx)?;
+    let value = saved_value(&authorize(ctx, action, &saved, trace)?, ctx)?;
 
-    let protection = Protection::of(&secret, seen.policy.as_ref(), view.state());
+    let protection = Protection::of(&secret, seen.policy.as_ref(), ctx.state());
     let destination = match existing {
         Some(_) if is_in_place => Destination::Original(secret.arn.clone()),
         Some(namesake) => {
             // A mismatch tells something about the namesake, so only those who may write to it learn of one.
-            also_allowed(view, Action::PutSecretValue, &CurrentValue::Found(&namesake.arn))?;
-            Destination::namesake(namesake, protection, view)?
+            also_allowed(ctx, Action::PutSecretValue, &CurrentValue::Found(&namesake.arn))?;
+            Destination::namesake(namesake, protection, ctx)?
         }
-        None => Destination::new(name, protection, view)?,
+        None => Destination::new(name, protection, ctx)?,
     };
     Ok(Recovery { value, token: request.token, destination })
 }
 
 /// The existing secret that is to get the value: the one that the request names, or the one that an earlier attempt
 /// of the same request has created.
-fn existing<'v>(request: &RecoverRequest, name: &SecretName, view: &'v View<'_>) -> Option<&'v Arc<Secret>> {
-    let named = view.secret(&request.secret).ok().filter(|_| request.new_name.is_none());
+fn existing<'v>(request: &RecoverRequest, name: &SecretName, ctx: &'v RequestContext<'_>) -> Option<&'v Arc<Secret>> {
+    let named = ctx.secret(&request.secret).ok().filter(|_| request.new_name.is_none());
     named.or_else(|| {
-        let namesake = view.state().find(&view.namespace, &SecretId::Name(name.clone()));
+        let namesake = ctx.state().find(&ctx.namespace, &SecretId::Name(name.clone()));
         namesake.filter(|secret| secret.create_token.as_str() == request.token)
     })
 }
@@ -93,13 +93,13 @@ fn needed_action(
     request: &RecoverRequest,
     saved: &Secret,
     is_in_place: bool,
-    view: &View<'_>,
+    ctx: &RequestContext<'_>,
 ) -> Result<Action, ApiError> {
-    if view.state().secret_by_arn(&saved.arn).is_none() {
+    if ctx.state().secret_by_arn(&saved.arn).is_none() {
         return Ok(Action::GetSecretValue);
     }
     let live = SecretTarget { given: request.secret.given.clone(), id: SecretId::Arn(saved.arn.clone()) };
-    match may_read(&live, view) {
+    match may_read(&live, ctx) {
         Ok(()) => Ok(Action::GetSecretValue),
         Err(error) if is_in_place && error.code == ErrorCode::AccessDenied => Ok(Action::PutSecretValue),
         Err(error) => Err(error),

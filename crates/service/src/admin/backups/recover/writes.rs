@@ -17,7 +17,7 @@ use crate::pipeline::macros::use_case;
 use crate::pipeline::replicated::Replicated;
 use crate::pipeline::resource_id::KeyTarget;
 use crate::pipeline::vault::SecretValue;
-use crate::pipeline::{Door, Plan, UseCase, View, Write};
+use crate::pipeline::{Pipeline, Plan, RequestContext, UseCase, Write};
 use crate::secrets::backed_up::{PlannedSecret, no_policy};
 use crate::secrets::messages::{
     CreateSecretInput, PutResourcePolicyInput, PutSecretValueInput, PutSecretValueOutput, ResourcePolicyOutput,
@@ -54,26 +54,30 @@ pub(crate) struct Stored {
 
 impl Destination {
     /// An existing secret, which must be protected like the saved one. A missing policy is restored.
-    pub(super) fn namesake(secret: &Secret, protection: Protection, view: &View<'_>) -> Result<Self, ApiError> {
-        let policy = if view.state().resource_policy(secret).is_some() {
-            protection.must_cover(secret, view.state())?;
+    pub(super) fn namesake(
+        secret: &Secret,
+        protection: Protection,
+        ctx: &RequestContext<'_>,
+    ) -> Result<Self, ApiError> {
+        let policy = if ctx.state().resource_policy(secret).is_some() {
+            protection.must_cover(secret, ctx.state())?;
             None
         } else {
-            protection.must_match_tags_and_key(secret, view.state())?;
+            protection.must_match_tags_and_key(secret, ctx.state())?;
             protection.policy_for(&secret.arn, &secret.name)?
         };
         Ok(Self::Namesake { arn: secret.arn.clone(), policy, protection })
     }
 
     /// A new secret that is protected like the saved one.
-    pub(super) fn new(name: &SecretName, protection: Protection, view: &View<'_>) -> Result<Self, ApiError> {
-        may_complete(name, &protection, view)?;
+    pub(super) fn new(name: &SecretName, protection: Protection, ctx: &RequestContext<'_>) -> Result<Self, ApiError> {
+        may_complete(name, &protection, ctx)?;
         let like = &protection.of;
         let tag = |tag: &types::Tag| TagInput { key: Some(tag.key.to_string()), value: Some(tag.value.to_string()) };
         let input = CreateSecretInput {
             name: Some(name.as_str().to_owned()),
             description: like.description.as_deref().map(str::to_owned),
-            kms_key_id: key_name(like, view),
+            kms_key_id: key_name(like, ctx),
             tags: like.tags.as_ref().map(|tags| tags.iter().map(tag).collect()),
             ..CreateSecretInput::default()
         };
@@ -82,24 +86,24 @@ impl Destination {
 }
 
 /// The key as the secret named it, or its ARN if that name is an alias that has moved to another key.
-fn key_name(secret: &Secret, view: &View<'_>) -> Option<String> {
+fn key_name(secret: &Secret, ctx: &RequestContext<'_>) -> Option<String> {
     let key = secret.kms_key_id.as_ref()?;
-    let named = KeyTarget::parse(key.shown().to_owned(), &view.namespace);
-    let is_same = key.arn.is_empty() || named.is_ok_and(|named| *KeyObject::arn_of(&named, view) == *key.arn);
+    let named = KeyTarget::parse(key.shown().to_owned(), &ctx.namespace);
+    let is_same = key.arn.is_empty() || named.is_ok_and(|named| *KeyObject::arn_of(&named, ctx) == *key.arn);
     Some(if is_same { key.shown() } else { &*key.arn }.to_owned())
 }
 
 /// Rejects a caller that could create the secret but not give it its policy and value.
-fn may_complete(name: &SecretName, protection: &Protection, view: &View<'_>) -> Result<(), ApiError> {
-    let arn = new_arn(&view.namespace, name);
+fn may_complete(name: &SecretName, protection: &Protection, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
+    let arn = new_arn(&ctx.namespace, name);
     let Some(text) = protection.policy_for(&arn, name)? else { return Ok(()) };
-    let request = validate::put_resource_policy(policy_input(&arn, text), &view.namespace)?;
-    let policy = Arc::new(request.policy?.policy.resolve(|arn| view.state().id_of_arn(arn)));
+    let request = validate::put_resource_policy(policy_input(&arn, text), &ctx.namespace)?;
+    let policy = Arc::new(request.policy?.policy.resolve(|arn| ctx.state().id_of_arn(arn)));
     let secret = Arc::new(Secret { arn, name: name.clone(), rotation: None, ..protection.of.as_ref().clone() });
     let blocks_public_policy = Some(request.block_public_policy);
     let empty = PlannedSecret { secret, policy: Arc::new(no_policy()?), blocks_public_policy };
-    also_allowed(view, Action::PutResourcePolicy, &empty)?;
-    also_allowed(view, Action::PutSecretValue, &PlannedSecret { policy, blocks_public_policy: None, ..empty })
+    also_allowed(ctx, Action::PutResourcePolicy, &empty)?;
+    also_allowed(ctx, Action::PutSecretValue, &PlannedSecret { policy, blocks_public_policy: None, ..empty })
 }
 
 fn policy_input(arn: &SecretArn, text: String) -> PutResourcePolicyInput {
@@ -118,7 +122,11 @@ impl Recovery {
     ///
     /// # Errors
     /// Those of CreateSecret, PutResourcePolicy and PutSecretValue.
-    pub(crate) async fn store<R: Replicated>(self, door: &Door<R>, caller: &Caller) -> Result<Stored, ApiError> {
+    pub(crate) async fn store<R: Replicated>(
+        self,
+        pipeline: &Pipeline<R>,
+        caller: &Caller,
+    ) -> Result<Stored, ApiError> {
         let (secret_string, secret_binary) = match self.value {
             SecretValue::String(text) => (Some(text), None),
             SecretValue::Binary(bytes) => (None, Some(bytes)),
@@ -129,19 +137,19 @@ impl Recovery {
             Destination::Namesake { arn, policy, protection } => (arn, policy, Some(protection)),
             Destination::New { input, protection } if !protection.has_policy() => {
                 let input = CreateSecretInput { client_request_token, secret_string, secret_binary, ..*input };
-                let Answer { output, applied_index, .. } = door.write::<CreateSecret>(caller, input).await?;
+                let Answer { output, applied_index, .. } = pipeline.write::<CreateSecret>(caller, input).await?;
                 let (arn, name, version_id) = (output.arn, output.name, output.version_id);
                 return Ok(Stored { arn, name, version_id, policy_restored: false, applied_index });
             }
             Destination::New { input, protection } => {
                 let input = CreateSecretInput { client_request_token: client_request_token.clone(), ..*input };
-                let created = door.write::<CreateSecret>(caller, input).await?.output;
+                let created = pipeline.write::<CreateSecret>(caller, input).await?.output;
                 let policy = protection.policy_for(&created.arn, &created.name)?;
                 (created.arn, policy, Some(protection))
             }
         };
         if let Some(text) = policy {
-            door.write::<RestorePolicy>(caller, policy_input(&arn, text)).await?;
+            pipeline.write::<RestorePolicy>(caller, policy_input(&arn, text)).await?;
         }
         let policy_restored = protection.as_ref().is_some_and(Protection::has_policy);
         let put = PutSecretValueInput {
@@ -152,7 +160,7 @@ impl Recovery {
             ..PutSecretValueInput::default()
         };
         let Answer { output, applied_index, .. } =
-            door.write::<RestoreValue>(caller, Protected { put, protection }).await?;
+            pipeline.write::<RestoreValue>(caller, Protected { put, protection }).await?;
         let (arn, name, version_id) = (output.arn, output.name, Some(output.version_id));
         Ok(Stored { arn, name, version_id, policy_restored, applied_index })
     }
@@ -165,14 +173,14 @@ use_case! {
 }
 
 impl Write for RestorePolicy {
-    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
-        let target = view.live_primary(&request.secret)?.arn.clone();
+    fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        let target = ctx.live_primary(&request.secret)?.arn.clone();
         let policy = request.policy.as_ref().map_err(ApiError::clone)?.text.clone();
         Ok(Plan::Propose(Command::PutResourcePolicy(state::PutResourcePolicy { target, policy })))
     }
 
-    fn output(applied: Applied, request: &Self::Request, view: &View<'_>) -> Option<Self::Output> {
-        PutResourcePolicy::output(applied, request, view)
+    fn output(applied: Applied, request: &Self::Request, ctx: &RequestContext<'_>) -> Option<Self::Output> {
+        PutResourcePolicy::output(applied, request, ctx)
     }
 }
 
@@ -197,12 +205,12 @@ impl Target for Protected<PutSecretValueRequest> {
         self.put.resource()
     }
 
-    fn object<'v>(&'v self, view: &'v View<'_>) -> Object<'v> {
-        self.put.object(view)
+    fn object<'v>(&'v self, ctx: &'v RequestContext<'_>) -> Object<'v> {
+        self.put.object(ctx)
     }
 
-    fn conditions<'v>(&'v self, keys: &mut Conditions<'_, 'v>, view: &'v View<'_>) {
-        self.put.conditions(keys, view);
+    fn conditions<'v>(&'v self, keys: &mut Conditions<'_, 'v>, ctx: &'v RequestContext<'_>) {
+        self.put.conditions(keys, ctx);
     }
 }
 
@@ -221,20 +229,20 @@ fn parse_restore_value(
 }
 
 impl Write for RestoreValue {
-    fn plan(request: &Authorized<'_, Self::Request>, view: &View<'_>) -> Result<Plan<Self::Output>, ApiError> {
-        let (put, secret) = (&request.put, view.live_primary(&request.put.secret)?);
+    fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
+        let (put, secret) = (&request.put, ctx.live_primary(&request.put.secret)?);
         if let Some(protection) = &request.protection {
-            protection.must_cover(secret, view.state())?;
+            protection.must_cover(secret, ctx.state())?;
         }
         let value = put.value.as_ref().map_err(|_| ErrorCode::InternalService)?;
-        plan_value(secret, &put.token, value, &put.stages, None, view)
+        plan_value(secret, &put.token, value, &put.stages, None, ctx)
     }
 
-    fn output(applied: Applied, request: &Self::Request, view: &View<'_>) -> Option<Self::Output> {
-        PutSecretValue::output(applied, &request.put, view)
+    fn output(applied: Applied, request: &Self::Request, ctx: &RequestContext<'_>) -> Option<Self::Output> {
+        PutSecretValue::output(applied, &request.put, ctx)
     }
 
-    fn refused(refusal: ApiError, request: &Self::Request, view: &View<'_>) -> ApiError {
-        PutSecretValue::refused(refusal, &request.put, view)
+    fn refused(refusal: ApiError, request: &Self::Request, ctx: &RequestContext<'_>) -> ApiError {
+        PutSecretValue::refused(refusal, &request.put, ctx)
     }
 }

@@ -6,7 +6,7 @@
 use state::{Parent, State};
 use types::{AccessKeyId, ApiError, ErrorCode, Plaintext, Principal, Timestamp, UniqueId};
 
-use crate::pipeline::View;
+use crate::pipeline::RequestContext;
 use crate::pipeline::caller::Credential;
 
 /// The credentials behind a ticket. A role switch keeps them.
@@ -20,27 +20,25 @@ pub(crate) struct Origin {
 }
 
 impl Origin {
-    /// The origin of a ticket that is issued to the caller of `view`.
-    pub(crate) fn of_caller(view: &View<'_>) -> Self {
-        if let Some(origin) = view.session.as_ref().and_then(|session| session.origin.clone()) {
+    /// The origin of a ticket that is issued to the caller of `ctx`.
+    pub(crate) fn of_caller(ctx: &RequestContext<'_>) -> Self {
+        if let Some(origin) = ctx.session.as_ref().and_then(|session| session.origin.clone()) {
             return origin;
         }
-        let access_key = match &view.caller.credential {
+        let access_key = match &ctx.caller.credential {
             Credential::Signature(check) => Some(check.access_key_id().clone()),
-            Credential::CertificateWithSession { .. } => {
-                view.session.as_ref().map(|session| session.access_key.clone())
-            }
+            Credential::CertificateWithSession { .. } => ctx.session.as_ref().map(|session| session.access_key.clone()),
             // The claims name the certificate.
             Credential::Certificate(_) | Credential::Console(_) | Credential::Nothing => None,
         };
-        let principal = match &view.principal {
+        let principal = match &ctx.principal {
             Principal::User(user) => Some(Parent::User(user.id)),
             Principal::Session(session) => Some(Parent::Role(session.role)),
             // Root cannot switch roles, and loses all its sessions with any of its credentials.
             Principal::Root(_) | Principal::System => None,
         };
-        let long_term_key = access_key.clone().filter(|_| view.session.is_none()).map(Parent::AccessKey);
-        Self { since: view.index(), parents: principal.into_iter().chain(long_term_key).collect(), access_key }
+        let long_term_key = access_key.clone().filter(|_| ctx.session.is_none()).map(Parent::AccessKey);
+        Self { since: ctx.index(), parents: principal.into_iter().chain(long_term_key).collect(), access_key }
     }
 
     /// Returns whether any parent has been revoked.

@@ -149,13 +149,13 @@ impl Bench {
         caller: &Caller,
         steps: u64,
     ) -> (Stage, Result<(), ApiError>) {
-        let (door, caller) = (&self.world.door, caller.arriving_now());
-        let mut record = door.open_record(crate::operations::action_of(operation), &caller);
+        let (pipeline, caller) = (&self.world.pipeline, caller.arriving_now());
+        let mut record = pipeline.open_record(crate::operations::action_of(operation), &caller);
         let work = Arc::new(Work::new(Steps::new(steps), Instant::now() + Duration::from_hours(1)));
         record.work = work.clone();
         let mut running: LocalBoxFuture<'_, _> = match request {
-            Prepared::Read(read) => Box::pin(door.read_recorded(&caller, read.as_mut(), &mut record)),
-            Prepared::Write(write) => Box::pin(door.write_recorded(&caller, write.as_mut(), &mut record)),
+            Prepared::Read(read) => Box::pin(pipeline.read_recorded(&caller, read.as_mut(), &mut record)),
+            Prepared::Write(write) => Box::pin(pipeline.write_recorded(&caller, write.as_mut(), &mut record)),
             Prepared::Parsed(parsed) => {
                 return (if parsed.is_ok() { Stage::Served } else { Stage::Rejected }, parsed.clone());
             }
@@ -246,7 +246,7 @@ async fn largest_inputs_stay_within_the_step_budget() {
     let (mut largest, mut unreached, mut unserved) = (BTreeMap::new(), Vec::new(), Vec::new());
     for operation in bench.cases.0.keys().map(|place| &OPERATIONS[*place]).collect::<Vec<_>>() {
         // Drops the records of the previous operation.
-        bench.world.door.recording.trail = Arc::new(MemoryTrail::default());
+        bench.world.pipeline.recording.trail = Arc::new(MemoryTrail::default());
         let shape = Shape::smallest(operation.request, &bench.samples.of(operation), &bench.samples);
         let [user, root] = &bench.callers;
         let caller = match bench.attempt(operation, &shape, user, limits::REQUEST_STEPS).await.1 {

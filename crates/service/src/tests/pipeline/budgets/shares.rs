@@ -33,7 +33,7 @@ async fn sign_in(world: &World, host: u8, user: &str) -> Result<(), ErrorCode> {
     let way = SignIn::Password { account: String::new(), user: user.to_owned(), password, code, new_password };
     let caller = Caller { peer: Some([192, 0, 2, host].into()), ..caller(Credential::Nothing, "us-east-1") };
     let times = SessionTimes { whole: Duration::from_hours(1), idle: Duration::from_hours(1) };
-    Box::pin(world.door.sign_in(caller, way, times)).await.map(drop).map_err(|error| error.code)
+    Box::pin(world.pipeline.sign_in(caller, way, times)).await.map(drop).map_err(|error| error.code)
 }
 
 #[tokio::test]
@@ -41,9 +41,9 @@ async fn wrong_passwords_of_one_source_do_not_block_another() {
     let people = People::new();
     let world = &people.world;
     people.allow("*", "*");
-    world.door.create_login_profile(&world.caller, login_profile()).await.unwrap();
+    world.pipeline.create_login_profile(&world.caller, login_profile()).await.unwrap();
 
-    let slots = world.door.extension::<Hashing>().occupy([192, 0, 2, 1].into());
+    let slots = world.pipeline.extension::<Hashing>().occupy([192, 0, 2, 1].into());
     let mut flood = Vec::new();
     let rejection = loop {
         let mut guess = Box::pin(sign_in(world, 1, "nobody"));
@@ -63,11 +63,11 @@ async fn wrong_passwords_of_one_source_do_not_block_another() {
 #[tokio::test]
 async fn password_is_not_hashed_for_an_unauthorized_caller() {
     let people = People::new();
-    let door = &people.world.door;
-    let _slots = door.extension::<Hashing>().occupy([192, 0, 2, 1].into());
+    let pipeline = &people.world.pipeline;
+    let _slots = pipeline.extension::<Hashing>().occupy([192, 0, 2, 1].into());
     let update = UpdateLoginProfileInput { user_name: text("ann"), password: bytes(PASSWORD), ..Default::default() };
-    let created = door.create_login_profile(&people.ann, login_profile()).map(|result| result.map(drop));
-    let updated = door.update_login_profile(&people.ann, update).map(|result| result.map(drop));
+    let created = pipeline.create_login_profile(&people.ann, login_profile()).map(|result| result.map(drop));
+    let updated = pipeline.update_login_profile(&people.ann, update).map(|result| result.map(drop));
     // A request that waited for a slot would never finish.
     let results = tokio::time::timeout(Duration::from_mins(1), join_all([created.boxed(), updated.boxed()])).await;
     for result in results.unwrap() {
@@ -80,14 +80,14 @@ async fn searches_of_one_account_do_not_block_another() {
     let world = World::new();
     let greedy = "999999999999".parse().unwrap();
     let _slots: Vec<_> =
-        std::iter::from_fn(|| world.door.extension::<Searches>().0.try_acquire(greedy, 1).ok()).collect();
+        std::iter::from_fn(|| world.pipeline.extension::<Searches>().0.try_acquire(greedy, 1).ok()).collect();
     world.read::<SearchSecrets>(SearchSecretsInput { words: text("db"), ..Default::default() }).await.unwrap();
 }
 
 #[test]
 fn backup_search_of_one_principal_does_not_block_another() {
     let world = World::new();
-    let begin = |principal: String| world.door.extension::<BackupState>().searches.try_acquire(Some(principal), 1);
+    let begin = |principal: String| world.pipeline.extension::<BackupState>().searches.try_acquire(Some(principal), 1);
     let _running = begin("operator".to_owned()).unwrap();
     assert!(begin("operator".to_owned()).is_err());
     assert!(begin(Principal::Root(account()).arn()).is_ok());
@@ -100,10 +100,10 @@ async fn search_is_charged_for_its_comparisons() {
     let secret = CreateSecretInput { name, description, client_request_token: text(&token("1")), ..Default::default() };
     world.write::<CreateSecret>(secret).await.unwrap();
     let search = async |words: String| {
-        let mut record = world.door.open_record(Action::ListSecrets, &world.caller);
+        let mut record = world.pipeline.open_record(Action::ListSecrets, &world.caller);
         record.work = Arc::new(Work::new(Steps::new(100_000), Instant::now() + Duration::from_hours(1)));
         let mut asked = Call::<SearchSecrets>::new(SearchSecretsInput { words: Some(words), ..Default::default() });
-        world.door.read_recorded(&world.caller, &mut asked, &mut record).await.err().map(|error| error.message)
+        world.pipeline.read_recorded(&world.caller, &mut asked, &mut record).await.err().map(|error| error.message)
     };
     assert_eq!(search("b".repeat(500)).await, None);
     assert_eq!(search("a".repeat(499) + "b").await, Some(too_much().message));

@@ -121,7 +121,7 @@ macro_rules! matrix {
             let mut said = Vec::new();
             $({
                 let input = $input { $($member: Some(($value)(things)),)+ ..Default::default() };
-                let answer = Box::pin(world.door.$way::<$use_case>(caller, input)).await;
+                let answer = Box::pin(world.pipeline.$way::<$use_case>(caller, input)).await;
                 let answer = answer.map(|answer| matrix!(@ (answer.output) $($only)?));
                 said.push((<$use_case as UseCase>::ACTION.name(), told(answer)));
             })+

@@ -134,11 +134,11 @@ impl Tenants {
     }
 
     async fn read<U: Read>(&self, caller: &Caller, input: U::Input) -> Result<U::Output, ApiError> {
-        self.world.door.read::<U>(caller, input).await.map(|answer| answer.output)
+        self.world.pipeline.read::<U>(caller, input).await.map(|answer| answer.output)
     }
 
     async fn write<U: Write>(&self, caller: &Caller, input: U::Input) -> Result<U::Output, ApiError> {
-        self.world.door.write::<U>(caller, input).await.map(|answer| answer.output)
+        self.world.pipeline.write::<U>(caller, input).await.map(|answer| answer.output)
     }
 
     /// A user with this policy.
@@ -586,8 +586,8 @@ async fn only_the_first_account_administers_the_cluster() {
     let published = crate::pipeline::replicated::Replicated::local_state(&tenants.world.cluster);
     for (caller, is_let) in [(&tenants.world.caller, true), (&anna, true), (&tenants.tenant, false), (&mallory, false)]
     {
-        let mut record = tenants.world.door.open_record(Action::ListQuotas, caller);
-        let view = tenants.world.door.view(caller, published.clone(), &mut record).unwrap();
+        let mut record = tenants.world.pipeline.open_record(Action::ListQuotas, caller);
+        let ctx = tenants.world.pipeline.context(caller, published.clone(), &mut record).unwrap();
         let request = crate::admin::quotas::ListQuotasRequest;
         for action in Action::ALL.iter().filter(|action| action.name().starts_with("conclave:")) {
             // The consistency of one's own reads is no administration, and neither is a look at one's own rotators
@@ -603,7 +603,7 @@ async fn only_the_first_account_administers_the_cluster() {
             );
             let is_root = std::ptr::eq(caller, &tenants.world.caller);
             let is_let = (is_let && (is_root || !action.is_root_only())) || is_of_each_account;
-            assert_eq!(authorize(&view, *action, &request, &mut None).is_ok(), is_let, "{action:?}");
+            assert_eq!(authorize(&ctx, *action, &request, &mut None).is_ok(), is_let, "{action:?}");
         }
     }
     let account_id = || text(TENANT);

@@ -43,9 +43,9 @@ fn holder_of(policy: BuiltInPolicy) -> People {
 }
 
 fn decide(people: &People, caller: &Caller, action: Action, request: &dyn Target) -> Result<(), ApiError> {
-    let mut record = people.world.door.open_record(action, caller);
-    let view = people.world.door.view(caller, people.world.cluster.local_state(), &mut record).unwrap();
-    authorize_any(&view, action, request, &mut None)
+    let mut record = people.world.pipeline.open_record(action, caller);
+    let ctx = people.world.pipeline.context(caller, people.world.cluster.local_state(), &mut record).unwrap();
+    authorize_any(&ctx, action, request, &mut None)
 }
 
 fn may(people: &People, action: Action) -> bool {
@@ -179,7 +179,7 @@ async fn read_only_access_reports_only_its_own_usage() {
         let secret =
             CreateSecretInput { name: text("db"), client_request_token: text(&token("db")), ..Default::default() };
         let tenant = caller(key, "us-east-1");
-        people.world.door.write::<CreateSecret>(&tenant, secret).await.unwrap();
+        people.world.pipeline.write::<CreateSecret>(&tenant, secret).await.unwrap();
         people.world.pass_hours(2);
         let report = people.read::<GetUsageReport>(GetUsageReportInput::default()).await.unwrap();
         assert_eq!(report.groups().any(|group| group.contains(TENANT)), sees_tenant, "{policy:?}");

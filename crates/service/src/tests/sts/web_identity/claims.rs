@@ -90,7 +90,7 @@ impl Fixture {
             ..Default::default()
         };
         let anonymous = caller(Credential::Nothing, "us-east-1");
-        self.people.world.door.assume_role_with_web_identity(&anonymous, input).await.map(|answer| answer.output)
+        self.people.world.pipeline.assume_role_with_web_identity(&anonymous, input).await.map(|answer| answer.output)
     }
 
     async fn error(&self, claims: &str) -> Option<ErrorCode> {
@@ -261,7 +261,7 @@ async fn tags_and_source_identity_survive_role_chaining() {
     world.write::<PutRolePolicy>(policy).await.unwrap();
     let can_read = async |session: &Caller| {
         let input = GetSecretValueInput { secret_id: text("db"), ..Default::default() };
-        world.door.read::<GetSecretValue>(session, input).await.is_ok()
+        world.pipeline.read::<GetSecretValue>(session, input).await.is_ok()
     };
     let last_record = || world.trail.records().pop().unwrap().record;
 
@@ -281,7 +281,7 @@ async fn tags_and_source_identity_survive_role_chaining() {
         assert!(can_read(&first).await, "{tags}");
 
         let next = AssumeRoleInput { role_arn: text(ROLE), role_session_name: text("next"), ..Default::default() };
-        let second = world.door.write::<AssumeRole>(&first, next).await.unwrap().output;
+        let second = world.pipeline.write::<AssumeRole>(&first, next).await.unwrap().output;
         assert_eq!(can_read(&in_session(&second.credentials)).await, is_transitive, "{tags}");
         assert_eq!(last_record().actor.session.unwrap().source_identity.as_deref(), Some("ann"));
     }

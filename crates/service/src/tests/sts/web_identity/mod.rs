@@ -92,7 +92,7 @@ async fn assume(people: &People, cluster: &Cluster, role: &str, credential: Cred
         web_identity_token: Some(cluster.token()),
         ..Default::default()
     };
-    let begun = people.world.door.assume_role_with_web_identity(&caller(credential, "us-east-1"), input).await;
+    let begun = people.world.pipeline.assume_role_with_web_identity(&caller(credential, "us-east-1"), input).await;
     begun.map(|begun| begun.output.provider.rsplit('/').next().unwrap_or_default().to_owned())
 }
 

@@ -71,7 +71,12 @@ async fn stored_open_trust_keeps_working() {
         web_identity_token: Some(github.sign(&claims.to_string())),
         ..Default::default()
     };
-    people.world.door.assume_role_with_web_identity(&caller(Credential::Nothing, "us-east-1"), input).await.unwrap();
+    people
+        .world
+        .pipeline
+        .assume_role_with_web_identity(&caller(Credential::Nothing, "us-east-1"), input)
+        .await
+        .unwrap();
 }
 
 #[tokio::test]
