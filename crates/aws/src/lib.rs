@@ -11,17 +11,17 @@
 mod aws_service;
 mod body;
 mod cbor;
-mod front;
+mod frontend;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
+mod grpc_signatures;
 mod gzip;
 mod json;
 mod operation;
 mod query;
-mod respond;
-mod signed_calls;
+mod response;
 mod sigv4;
 mod unsupported;
 
-pub use front::handler;
-pub use signed_calls::take_signatures;
+pub use frontend::handler;
+pub use grpc_signatures::take_signatures;

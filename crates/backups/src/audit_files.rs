@@ -11,10 +11,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
+use crate::destination::{Place, blocking};
 use crate::directory::{self, sync_directory};
 use crate::error::PlaceError;
-use crate::meter::Meter;
-use crate::place::{Place, blocking};
+use crate::progress::Meter;
 
 const DIRECTORY: &str = "audit";
 const PART: &str = ".part";

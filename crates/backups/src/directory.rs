@@ -21,11 +21,11 @@ use rustix::fs::{Advice, fadvise};
 use storage::backup::{BACKUP_END_BYTES, BackupError, BackupReader, BackupSum, ends_like_a_backup};
 use tokio::io::AsyncWriteExt;
 
+use crate::destination::{Pieces, Written, blocking};
 use crate::error::PlaceError;
+use crate::file_name::BackupName;
 use crate::listing::{Found, Listing};
-use crate::meter::Meter;
-use crate::name::BackupName;
-use crate::place::{Pieces, Written, blocking};
+use crate::progress::Meter;
 
 const PART: &str = ".part";
 /// Hexadecimal digits in the name of a partial file.

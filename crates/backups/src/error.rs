@@ -8,7 +8,7 @@ use http::StatusCode;
 use net::FetchError;
 use storage::backup::BackupError;
 
-use crate::name::BackupName;
+use crate::file_name::BackupName;
 
 /// A place that has not done what it was asked for.
 #[derive(Debug, thiserror::Error)]

@@ -13,28 +13,28 @@
 //! Not here: the times of backups and the permission to make them (`service`).
 
 mod audit_files;
-mod bucket;
+mod destination;
 mod directory;
 mod error;
+mod file_name;
 mod listing;
-mod meter;
-mod name;
-mod open;
-mod place;
+mod progress;
+mod provider_names;
+mod reader;
 mod retention;
+mod s3;
 #[cfg(test)]
 mod tests;
-mod words;
 
-#[cfg(any(test, fuzzing))]
-pub use bucket::fuzz;
-pub use bucket::{AddressingStyle, Bucket, Credentials, MayReach, Store};
+pub use destination::{Pieces, Place, Stored};
 pub use directory::replace;
 pub use error::PlaceError;
+pub use file_name::BackupName;
 pub use listing::{Found, Listing, Problem};
-pub use meter::Meter;
-pub use name::BackupName;
-pub use open::OpenBackup;
-pub use place::{Pieces, Place, Stored};
+pub use progress::Meter;
+pub use provider_names::{date, does_not_open, opens_with, provider_id, short};
+pub use reader::OpenBackup;
 pub use retention::SPARED;
-pub use words::{date, does_not_open, opens_with, provider_id, short};
+#[cfg(any(test, fuzzing))]
+pub use s3::fuzz;
+pub use s3::{AddressingStyle, Bucket, Credentials, MayReach, Store};

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use types::{ClusterId, Timestamp};
 
+use crate::destination::Place;
 use crate::error::PlaceError;
+use crate::file_name::BackupName;
 use crate::listing::{Found, Listing, Problem};
-use crate::name::BackupName;
-use crate::place::Place;
 
 /// Full backups that are never deleted: the last ones that were found whole.
 pub const SPARED: usize = 3;

@@ -1,6 +1,6 @@
 //! Charts: one figure over time, as the points of a line in SVG.
 
-use crate::doc::Doc;
+use crate::response_tree::Doc;
 
 /// The box of the line, as the template's `viewBox` has it.
 const WIDTH: f64 = 300.0;

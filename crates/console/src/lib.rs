@@ -4,12 +4,12 @@
 //! and recorded like any other request. No page decides what a visitor may do.
 //!
 //! ```text
-//! guard    the host, the origin of a form, the headers of every answer
-//! visit    the cookie, the fields of a request, and calls of operations
-//! doc      the answer of an operation, as a template reads it
-//! drafts   editors of policies, which overwrite no other edit
-//! rows     a JSON object as rows of keys and values
-//! pages/   one file for each page, with its template in `templates/`
+//! security          the host, the origin of a form, the headers of every answer
+//! request           the cookie, the fields of a request, and calls of operations
+//! response_tree     the answer of an operation, as a template reads it
+//! policy_editor     editors of policies, which overwrite no other edit
+//! key_value_editor  a JSON object as rows of keys and values
+//! pages/            one file for each page, with its template in `templates/`
 //! ```
 //!
 //! # Decisions
@@ -19,14 +19,14 @@
 
 mod assets;
 mod chart;
-mod doc;
-mod drafts;
-mod fields;
-mod frame;
-mod guard;
+mod form;
+mod key_value_editor;
+mod layout;
 mod pages;
-mod rows;
-mod visit;
+mod policy_editor;
+mod request;
+mod response_tree;
+mod security;
 
 use std::sync::{Arc, OnceLock};
 
@@ -75,11 +75,11 @@ impl Console {
         Router::new().fallback(move |request: Request| {
             let console = console.clone();
             async move {
-                let mut response = match guard::refusal(&console.settings, &request) {
+                let mut response = match security::refusal(&console.settings, &request) {
                     Some(refusal) => refusal,
                     None => Box::pin(pages::answer(&console, request)).await,
                 };
-                guard::protect(&console.settings, response.headers_mut());
+                security::protect(&console.settings, response.headers_mut());
                 response
             }
         })

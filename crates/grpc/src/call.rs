@@ -12,9 +12,9 @@ use types::{ApiError, ErrorCode, Plaintext, Region};
 use uuid::Uuid;
 
 use crate::metadata::{CONSISTENCY, REGION, SESSION_TOKEN, must_be_known, values};
-use crate::patience::AnswerBy;
+use crate::timeout::AnswerBy;
 
-/// The id of a request; [`crate::guard`] puts it among the request's extensions.
+/// The id of a request; [`crate::middleware`] puts it among the request's extensions.
 #[derive(Clone, Debug)]
 pub(crate) struct RequestId(Arc<str>);
 

@@ -5,15 +5,15 @@
 //! leaves here, tonic's own too, is a status with a `google.rpc.ErrorInfo`; the table of errors is in [`types::error`].
 //!
 //! ```text
-//! guard               request id; a certificate or a signature; bounds of the body; no status without details
-//! |- front            any operation
+//! middleware          request id; a certificate or a signature; bounds of the body; no status without details
+//! |- frontend         any operation
 //! |  |- decode, encode    messages to inputs, outputs to messages, by the tables of `api`
-//! |  `- names             members in the texts of errors
+//! |  `- field_names       members in the texts of errors
 //! |- watch, backup    the methods that answer with a stream
 //! |- reflection       the declarations in `proto/`, for tools
 //! `- call             caller and region
 //!    |- metadata          what a call may say beside its message
-//!    `- patience          how long its client waits
+//!    `- timeout           how long its client waits
 //! ```
 //!
 //! Not here: TLS and the certificate's verification (`net`), the generated code and the shape of errors (`proto`).
@@ -23,14 +23,14 @@ mod body;
 mod call;
 mod decode;
 mod encode;
-mod front;
-mod guard;
+mod field_names;
+mod frontend;
 mod metadata;
-mod names;
-mod patience;
+mod middleware;
 mod reflection;
 #[cfg(test)]
 mod tests;
+mod timeout;
 mod watch;
 
 use std::sync::Arc;
@@ -43,8 +43,8 @@ use proto::tonic::service::Routes;
 use service::Service;
 
 use crate::backup::BackedUp;
-use crate::guard::Guard;
 use crate::watch::Watched;
+use middleware::Guard;
 
 /// The gRPC front over `service`. It answers on every path, so that an unknown method is told so in gRPC.
 pub fn handler(service: Service) -> Handler {
@@ -81,7 +81,7 @@ impl<U: Watched + BackedUp> Front<U> {
                 watch::PATH => Box::pin(watch::handle(use_cases, request)).await.map(Body::new),
                 backup::PATH => Box::pin(backup::handle(use_cases, request)).await.map(Body::new),
                 path if path.starts_with(reflection::PATHS) => self.reflection.answer(request).await,
-                _ => front::handle(use_cases, request).await.map(Body::new),
+                _ => frontend::handle(use_cases, request).await.map(Body::new),
             },
             Err(error) => guard.refuse(&error),
         };

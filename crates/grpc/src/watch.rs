@@ -24,7 +24,7 @@ use types::{ApiError, ErrorCode, limits};
 
 use crate::call::Call;
 use crate::encode::{AnswerEncoder, Answered};
-use crate::names;
+use crate::field_names;
 
 /// Path of the method.
 pub(crate) const PATH: &str = "/conclave.secrets.v1.Secrets/WatchSecrets";
@@ -65,7 +65,7 @@ async fn answer<U: Watched>(
     let leaving = connection.map(|connection| connection.leaving.clone()).unwrap_or_default();
     let (Call { caller }, message) = Call::begin(request, use_cases.regions())?;
     let id = caller.request_id.clone();
-    let refused = move |error: ApiError| to_wire_error(&names::in_proto(error, stream.request), &id);
+    let refused = move |error: ApiError| to_wire_error(&field_names::in_proto(error, stream.request), &id);
     let messages = use_cases.watch(caller, input(message)).await.map_err(&refused)?;
     let left = refused(ApiError::new(ErrorCode::ServiceUnavailable, LEAVING));
     let messages = messages.map(move |message| message.and_then(|message| encoded(message, stream)).map_err(&refused));

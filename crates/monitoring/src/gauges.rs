@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use state::{Datum, Metric, Point, SeriesKind, State};
 use types::{Decimal, KeyId, Namespace, Timestamp};
 
-use crate::tally::{SECURITY, metric};
-use crate::words::NO_UNIT;
+use crate::aggregation::{SECURITY, metric};
+use crate::api_names::NO_UNIT;
 
 /// A built-in gauge.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

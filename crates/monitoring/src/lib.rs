@@ -2,9 +2,9 @@
 //! that. There is no clock, socket or task in here.
 //!
 //! ```text
-//! audit trail -> tally -> points in the state -> statistics -> evaluation -> change -> messages of topics
-//!                  |                                           rule      ->
-//!                  `----> usage in the state  -> report
+//! audit trail -> aggregation -> points -> statistics -> alarm_evaluation -> state_change -> messages of topics
+//!                  |                                    alarm_rule       ->
+//!                  `----------> usage  -> usage_report
 //! ```
 //!
 //! Tenants write the patterns, rules and policies, so every matcher and graph walk takes a [`types::Steps`] budget and
@@ -12,36 +12,36 @@
 
 #![warn(missing_docs)]
 
+mod aggregation;
+mod alarm_check;
+mod alarm_evaluation;
+mod alarm_graph;
+mod alarm_rule;
+mod api_names;
 mod budget;
-mod change;
-mod evaluation;
-mod feasibility;
+mod decimal;
+mod dynamic_label;
+mod filter_pattern;
 mod filter_policy;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
 mod gauges;
-mod graph;
-mod label;
-mod number;
-mod pattern;
-mod report;
-mod rule;
+mod state_change;
 mod statistics;
-mod tally;
-mod words;
+mod usage_report;
 
+pub use aggregation::{FilterBudgets, Tally};
+pub use alarm_check::{RESERVED_NAMESPACES, check_can_fire};
+pub use alarm_evaluation::{evaluate, evaluated_through};
+pub use alarm_graph::{AlarmGraph, RuleCache};
+pub use alarm_rule::Rule;
+pub use api_names::{COMPARISONS, MISSING_DATA, NO_UNIT, STATES, UNITS, iso_8601, word_of};
 pub use budget::OverBudget;
-pub use change::{NewState, for_people};
-pub use evaluation::{evaluate, evaluated_through};
-pub use feasibility::{RESERVED_NAMESPACES, check_can_fire};
+pub use decimal::{decimal, float};
+pub use dynamic_label::Labeled;
+pub use filter_pattern::{Pattern, Selector, Text};
 pub use filter_policy::FilterPolicy;
 pub use gauges::{Gauge, Gauges};
-pub use graph::{AlarmGraph, RuleCache};
-pub use label::Labeled;
-pub use number::{decimal, float};
-pub use pattern::{Pattern, Selector, Text};
-pub use report::{GroupBy, Line, Prices, Report, TrialKind, report};
-pub use rule::Rule;
+pub use state_change::{NewState, for_people};
 pub use statistics::{Statistic, periods, series_of};
-pub use tally::{FilterBudgets, Tally};
-pub use words::{COMPARISONS, MISSING_DATA, NO_UNIT, STATES, UNITS, iso_8601, word_of};
+pub use usage_report::{GroupBy, Line, Prices, Report, TrialKind, report};

@@ -8,7 +8,7 @@ use state::{Metric, Monitoring, Point, Series, SeriesKind};
 use types::{Decimal, Namespace, Steps, Timestamp};
 
 use crate::budget::{OverBudget, charge};
-use crate::number::float;
+use crate::decimal::float;
 
 const MINUTE_MS: u64 = 60_000;
 /// Different values that a period keeps for percentiles.

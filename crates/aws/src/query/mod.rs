@@ -3,14 +3,14 @@
 //! Only the type of a parameter counts here; the service checks its value. Parameters that the API does not know
 //! are skipped, none may come twice, and no value of a request comes back in an error.
 
-mod answer;
 mod form;
 #[cfg(test)]
 mod random;
+mod response;
 mod tree;
 mod xml;
 
-pub(crate) use answer::{ANSWER_MEDIA_TYPE, answered, refused};
 #[cfg(any(test, fuzzing))]
 pub(crate) use form::decode;
 pub(crate) use form::{Named, named, read};
+pub(crate) use response::{ANSWER_MEDIA_TYPE, answered, refused};

@@ -9,20 +9,20 @@ mod authorization;
 #[cfg(test)]
 pub(crate) mod aws_signer;
 mod canonical;
-mod keys;
 #[cfg(test)]
-mod oracle;
+mod differential;
 #[cfg(test)]
 mod random;
 mod signed_date;
 mod signed_request;
+mod signing_keys;
 #[cfg(test)]
 mod vectors;
 
 #[cfg(any(test, fuzzing))]
 pub(crate) use canonical::canonical_lines;
-pub(crate) use keys::SigningKeys;
 pub(crate) use signed_request::{Expected, Received, SignedRequest};
+pub(crate) use signing_keys::SigningKeys;
 
 const ALGORITHM: &str = "AWS4-HMAC-SHA256";
 const TERMINATOR: &str = "aws4_request";

@@ -11,8 +11,8 @@ use types::{AccessKeyId, ApiError, ErrorCode, Region, Timestamp};
 
 use super::authorization::{Authorization, incomplete, invalid, mismatch};
 use super::canonical::{canonical_request, hex_sha256, string_to_sign};
-use super::keys::{KeyName, SigningKeys, hmac_sha256};
 use super::signed_date::SignedDate;
+use super::signing_keys::{KeyName, SigningKeys, hmac_sha256};
 
 const SESSION_TOKEN: &str = "x-amz-security-token";
 

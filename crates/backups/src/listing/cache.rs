@@ -7,7 +7,7 @@ use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::{Entry, Found};
-use crate::bucket::Bucket;
+use crate::s3::Bucket;
 
 /// The bucket's endpoint, name and prefix, and its headers.
 static LAST: Mutex<Option<(String, Headers)>> = Mutex::new(None);

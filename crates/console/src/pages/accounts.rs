@@ -5,9 +5,9 @@ use askama::Template;
 use axum::response::Response;
 use types::ApiError;
 
-use super::grant::new_key;
-use crate::doc::Doc;
-use crate::visit::{Visit, ask};
+use super::grant_access::new_key;
+use crate::request::{Visit, ask};
+use crate::response_tree::Doc;
 
 #[derive(Template)]
 #[template(path = "accounts.html")]

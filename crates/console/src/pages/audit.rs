@@ -9,8 +9,8 @@ use serde_json::Value;
 use types::shell::quoted;
 use types::{ApiError, Timestamp};
 
-use crate::doc::Doc;
-use crate::visit::{Visit, ask, input};
+use crate::request::{Visit, ask, input};
+use crate::response_tree::Doc;
 
 /// Parameters with the attributes that they stand for, and the options of `conclave audit lookup`.
 const ATTRIBUTES: [(&str, &str, &str); 3] =

@@ -7,8 +7,8 @@ use axum::response::Response;
 use types::ApiError;
 
 use crate::chart::Chart;
-use crate::doc::Doc;
-use crate::visit::{Visit, ask, ask_for_part, unknown_action};
+use crate::request::{Visit, ask, ask_for_part, unknown_action};
+use crate::response_tree::Doc;
 
 const FIGURES: [(&str, &str); 6] = [
     ("Requests/s", "Requests"),

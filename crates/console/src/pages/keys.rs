@@ -11,8 +11,8 @@ use askama::Template;
 use axum::response::Response;
 use types::{AliasName, ApiError, ErrorCode};
 
-use crate::doc::Doc;
-use crate::visit::{Visit, after, ask, ask_for_part, go, refused, unknown_action};
+use crate::request::{Visit, after, ask, ask_for_part, go, refused, unknown_action};
+use crate::response_tree::Doc;
 
 const PAGE: i64 = 25;
 

@@ -3,24 +3,24 @@
 //! Each page has `show`, and `act` for its forms. An action that is done sends the browser on, so that a reload repeats
 //! nothing. One that is refused is shown on its page.
 
-mod access;
 mod accounts;
 mod audit;
 mod cluster;
-mod grant;
+mod create_secret;
+mod grant_access;
+mod identities;
+mod identity;
 mod keys;
-mod lint;
-mod managed;
-mod me;
-mod people;
-mod person;
+mod managed_policy;
+mod policy_lint;
 mod rotation;
 mod secret;
+mod secret_access;
+mod secret_value;
 mod secrets;
+mod session;
 mod sign_in;
-mod store;
 mod usage;
-mod value;
 
 use axum::body::Body;
 use axum::extract::Request;
@@ -30,9 +30,9 @@ use http::{Method, StatusCode};
 use service::{Service, UseCases};
 use types::{ApiError, ErrorCode};
 
-use crate::fields::{Fields, query};
-use crate::frame::{Plain, shown, status_of};
-use crate::visit::{Visit, caller, cookie, form, is_signed_out, unknown_action, with_cookie};
+use crate::form::{Fields, query};
+use crate::layout::{Plain, shown, status_of};
+use crate::request::{Visit, caller, cookie, form, is_signed_out, unknown_action, with_cookie};
 use crate::{Console, Settings, assets};
 
 /// Bytes of a form: a value and a policy, with each of their bytes in three.
@@ -128,17 +128,17 @@ async fn show(visit: &Visit<'_>, page: Page<'_>) -> Result<Response, ApiError> {
     match page {
         (_, "") | (false, "sign-out") => Ok(Redirect::to(&visit.url_in(&visit.region, "secrets")).into_response()),
         (true, "secrets") => Box::pin(secrets::show(visit)).await,
-        (true, "store") => Box::pin(store::show(visit)).await,
-        (true, "name-check") => Box::pin(store::check_name(visit)).await,
+        (true, "store") => Box::pin(create_secret::show(visit)).await,
+        (true, "name-check") => Box::pin(create_secret::check_name(visit)).await,
         (true, "schedule-check") => Box::pin(rotation::check_schedule(visit)).await,
         (true, "secret") => Box::pin(secret::show(visit)).await,
         (true, "keys") => Box::pin(keys::show_all(visit)).await,
         (true, "key") => Box::pin(keys::show(visit)).await,
         (true, "rotators") => Box::pin(rotation::show_rotators(visit)).await,
-        (true, "grant") => Box::pin(grant::show(visit)).await,
-        (false, "people") => Box::pin(people::show(visit)).await,
-        (false, "person") => Box::pin(person::show(visit)).await,
-        (false, "me") => Box::pin(me::show(visit)).await,
+        (true, "grant") => Box::pin(grant_access::show(visit)).await,
+        (false, "people") => Box::pin(identities::show(visit)).await,
+        (false, "person") => Box::pin(identity::show(visit)).await,
+        (false, "me") => Box::pin(session::show(visit)).await,
         (false, "cluster") => Box::pin(cluster::show(visit)).await,
         (false, "audit") => Box::pin(audit::show(visit)).await,
         (false, "usage") => Box::pin(usage::show(visit)).await,
@@ -150,14 +150,14 @@ async fn show(visit: &Visit<'_>, page: Page<'_>) -> Result<Response, ApiError> {
 async fn act(visit: &Visit<'_>, page: Page<'_>) -> Result<Response, ApiError> {
     match page {
         (true, "secrets") => Box::pin(secrets::act(visit)).await,
-        (true, "store") => Box::pin(store::act(visit)).await,
+        (true, "store") => Box::pin(create_secret::act(visit)).await,
         (true, "secret") => Box::pin(secret::act(visit)).await,
         (true, "keys" | "key") => Box::pin(keys::act(visit)).await,
-        (true, "grant") => Box::pin(grant::act(visit)).await,
-        (false, "people") => Box::pin(people::act(visit)).await,
-        (false, "person") => Box::pin(person::act(visit)).await,
-        (false, "me") => Box::pin(me::act(visit)).await,
-        (false, "sign-out") => Box::pin(me::sign_out(visit)).await,
+        (true, "grant") => Box::pin(grant_access::act(visit)).await,
+        (false, "people") => Box::pin(identities::act(visit)).await,
+        (false, "person") => Box::pin(identity::act(visit)).await,
+        (false, "me") => Box::pin(session::act(visit)).await,
+        (false, "sign-out") => Box::pin(session::sign_out(visit)).await,
         (false, "cluster") => Box::pin(cluster::act(visit)).await,
         (false, "accounts") => Box::pin(accounts::act(visit)).await,
         _ => Err(unknown_action()),

@@ -9,9 +9,9 @@ use http::StatusCode;
 use types::ApiError;
 
 use super::secret::Head;
-use crate::doc::Doc;
-use crate::frame::shown;
-use crate::visit::{Visit, ask, ask_for_part, input, new_token, refused, unknown_action};
+use crate::layout::shown;
+use crate::request::{Visit, ask, ask_for_part, input, new_token, refused, unknown_action};
+use crate::response_tree::Doc;
 
 const STEPS: [&str; 4] = ["createSecret", "setSecret", "testSecret", "finishSecret"];
 

@@ -11,9 +11,9 @@ use axum::response::Response;
 use service::UseCases;
 use types::ApiError;
 
-use super::{access, rotation, value};
-use crate::doc::Doc;
-use crate::visit::{Visit, ask, ask_for_part, input, new_token, refused, unknown_action};
+use super::{rotation, secret_access, secret_value};
+use crate::request::{Visit, ask, ask_for_part, input, new_token, refused, unknown_action};
+use crate::response_tree::Doc;
 
 const TABS: [(&str, &str); 5] = [
     ("value", "Value"),
@@ -86,7 +86,7 @@ struct Versions<'a> {
 
 impl Versions<'_> {
     fn current(&self) -> &str {
-        value::current(&self.history).map_or("", |version| version["VersionId"].text())
+        secret_value::current(&self.history).map_or("", |version| version["VersionId"].text())
     }
 }
 
@@ -110,9 +110,9 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
             visit.show(&Versions { visit, head: Head::of(visit, "versions").await?, history })
         }
         "rotation" => rotation::show(visit).await,
-        "access" => access::show(visit).await,
+        "access" => secret_access::show(visit).await,
         "more" => visit.show(&More { visit, head: Head::of(visit, "more").await? }),
-        _ => value::show(visit).await,
+        _ => secret_value::show(visit).await,
     }
 }
 
@@ -122,9 +122,9 @@ pub(super) async fn act(visit: &Visit<'_>) -> Result<Response, ApiError> {
             ask!(visit, RestoreSecretInput { secret_id: visit.name() }).map(|_| visit.back("restored"))
         }
         "rotation" => rotation::act(visit).await,
-        "access" => access::act(visit).await,
+        "access" => secret_access::act(visit).await,
         "more" => act_on_more(visit).await,
-        _ => value::act(visit).await,
+        _ => secret_value::act(visit).await,
     }
 }
 

@@ -7,8 +7,8 @@ use axum::response::Response;
 use types::ApiError;
 use types::shell::quoted;
 
-use crate::doc::Doc;
-use crate::visit::{Visit, ask, input, refused, unknown_action};
+use crate::request::{Visit, ask, input, refused, unknown_action};
+use crate::response_tree::Doc;
 
 /// Secrets that one action takes: those of a page.
 const CHOSEN: usize = 50;

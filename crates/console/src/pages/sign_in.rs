@@ -9,9 +9,9 @@ use service::{Service, SignIn, UseCases};
 use types::{ApiError, ErrorCode, Plaintext};
 
 use crate::Settings;
-use crate::fields::Fields;
-use crate::frame::{shown, status_of};
-use crate::visit::{caller, cookie, form, with_cookie};
+use crate::form::Fields;
+use crate::layout::{shown, status_of};
+use crate::request::{caller, cookie, form, with_cookie};
 
 /// Bytes of the form of somebody who has proved nothing yet.
 const FORM_BYTES: usize = 16 << 10;

@@ -8,8 +8,8 @@ use service::UseCases;
 use types::shell::quoted;
 use types::{ApiError, Month, csv, limits};
 
-use crate::doc::Doc;
-use crate::visit::{Visit, ask};
+use crate::request::{Visit, ask};
+use crate::response_tree::Doc;
 
 /// The members of a line, with their headings in CSV.
 const COLUMNS: [(&str, &str); 6] = [

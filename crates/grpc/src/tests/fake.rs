@@ -20,7 +20,7 @@ use types::{
     Timestamp, VersionId,
 };
 
-use super::{INDEX, TOKEN, cluster, keys, replication, resource_policies, rotation, rotations, seal, shredding};
+use super::{INDEX, TOKEN, cluster, kms, replication, resource_policies, rotation, rotators, seal, shredding};
 
 /// A call as it arrived at the service.
 #[derive(Debug, PartialEq, Eq)]
@@ -174,9 +174,9 @@ impl Fake {
             Box::new(GetRandomPasswordOutput { random_password: Plaintext::copy_from(b"hunter2") })
         } else if let Some(output) = resource_policies::output(input)
             .or_else(|| rotation::output(input))
-            .or_else(|| rotations::output(input))
+            .or_else(|| rotators::output(input))
             .or_else(|| replication::output(input))
-            .or_else(|| keys::output(input))
+            .or_else(|| kms::output(input))
             .or_else(|| cluster::output(input))
             .or_else(|| seal::output(input))
             .or_else(|| shredding::output(input))
@@ -233,7 +233,7 @@ impl UseCases for Fake {
 
     async fn call(&self, caller: &Caller, mut request: Request) -> Result<Answer<Box<dyn Output>>, ApiError> {
         let input = &*request.input();
-        self.see(caller, format!("{input:?}{}", keys::hidden(input)), &values(input))?;
+        self.see(caller, format!("{input:?}{}", kms::hidden(input)), &values(input))?;
         if replication::is_refused(input) {
             return Err(ErrorCode::InvalidRequest.into());
         }

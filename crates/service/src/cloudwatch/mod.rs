@@ -1,10 +1,10 @@
 //! Monitoring: the operations of CloudWatch, SNS and CloudWatch Logs, the report of usage, and the loops behind them.
 //!
 //! ```text
-//! every node   count      its audit records -> points and calls in the state
-//! the leader   measure    gauges, and the end of old points
-//!              evaluate   points -> states of alarms, with their messages
-//!              deliver    messages -> receivers
+//! every node   audit_metrics      its audit records -> points and calls in the state
+//! the leader   gauges             gauges, and the end of old points
+//!              alarm_evaluation   points -> states of alarms, with their messages
+//!              delivery           messages -> receivers
 //! ```
 //!
 //! No request waits for any of it. The crate `monitoring` has the meaning, and `state` the records.

@@ -1,10 +1,10 @@
 //! Rotations: the leader takes up those whose time has come, and sees each through to its end.
 //!
 //! ```text
-//! engine     what the state says of rotations -> the planner -> as many runs at once as may be
-//!   |- pace      how fast they begin
-//!   `- run       one rotation: step after step, each written down before the next begins
-//!        `- store    the secret, as the rotator may see it
+//! engine            what the state says of rotations -> the planner -> as many runs at once as may be
+//!   |- rate_limit   how fast they begin
+//!   `- job          one rotation: step after step, each written down before the next begins
+//!        `- secret_store   the secret, as the rotator may see it
 //! ```
 //!
 //! # Correctness

@@ -1,0 +1,291 @@
+//! One request: read, check, decode, ask the service, answer.
+//!
+//! A request in JSON or CBOR names its operation in its head, and the others in their form.
+//!
+//! The order of errors: no room on the node; a body over the bound or too late; a request that names no operation of
+//! ours; all that is wrong with the signature and needs no secret. Then the service decides. A body that cannot be
+//! decoded is told so only after the service has confirmed the sender, so that a tampered request is a bad signature
+//! and never a hint, as on AWS. A body that is not small is not even decoded before: a signature needs its bytes only,
+//! and they may become many times as many.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Instant;
+
+use axum::body::{Body, HttpBody};
+use axum::extract::Request;
+use axum::response::Response;
+use bytes::Bytes;
+use http::header::{HOST, USER_AGENT};
+use http::request::Parts;
+use http::uri::Authority;
+use http::{HeaderMap, StatusCode};
+use net::{ConnectionInfo, Handler};
+use service::{Answer, Caller, Credential, Held, Service, TurnedAway, UseCases, new_request_id};
+use types::consistency::CONSISTENCY_HEADER;
+use types::{ApiError, ErrorCode, Region, TlsDetails, limits};
+use uuid::Uuid;
+use zeroize::Zeroizing;
+
+use crate::aws_service::{AwsService, Format, Protocol, accepts_json};
+use crate::operation::{Form, Operation, target};
+use crate::response::respond;
+use crate::sigv4::{Expected, Received, SignedRequest, SigningKeys};
+use crate::{body, cbor, gzip, json, query};
+
+/// Region that SDKs sign for when a service has none.
+pub(crate) const GLOBAL_REGION: &str = "us-east-1";
+
+/// Header of the clients that want CloudWatch's errors with the statuses that its forms have. All others get 400.
+const QUERY_MODE: &str = "x-amzn-query-mode";
+
+/// The AWS front over `service`. It answers on every path and to every method, in AWS JSON where no form was sent.
+pub fn handler(service: Service) -> Handler {
+    handler_of(service)
+}
+
+fn handler_of<A: UseCases>(api: A) -> Handler {
+    let mut global_regions = api.regions().to_vec();
+    global_regions.extend(Region::parse(GLOBAL_REGION).ok().filter(|region| !global_regions.contains(region)));
+    let front = Arc::new(Front { api, keys: Arc::new(SigningKeys::new()), global_regions });
+    Handler::new(move |request| Box::pin(handle(front.clone(), request)))
+}
+
+struct Front<A> {
+    api: A,
+    keys: Arc<SigningKeys>,
+    /// Regions that requests to services without one may be signed for.
+    global_regions: Vec<Region>,
+}
+
+async fn handle<A: UseCases>(front: Arc<Front<A>>, request: Request) -> Response {
+    let mut hyphenated = Uuid::encode_buffer();
+    let request_id = &*Uuid::from_bytes(new_request_id()).hyphenated().encode_lower(&mut hyphenated);
+    let asked = Asked::of(&request);
+    let wants_json = accepts_json(request.headers());
+    let (protocol, is_query_mode) = (asked.protocol(), request.headers().contains_key(QUERY_MODE));
+    let mut service = asked.service(request.headers());
+    let result = front.answer(asked, request, request_id, &mut service).await;
+    if let Err(error) = &result {
+        tracing::debug!(request_id, code = error.code.aws_name(), "request refused");
+    }
+    let is_not_found = |error: &ApiError| service.http_status(error.code) == 404;
+    let has_plain_status = protocol != Protocol::Query && !is_query_mode && result.as_ref().is_err_and(is_not_found);
+    let mut response = respond(service, service.format(protocol, wants_json), result, request_id);
+    if has_plain_status && service == AwsService::CloudWatch {
+        *response.status_mut() = StatusCode::BAD_REQUEST;
+    }
+    response
+}
+
+/// The operation, as far as the head of a request names it.
+enum Asked {
+    /// The operation, of a request in JSON or CBOR.
+    Named(Protocol, Result<Operation, ApiError>),
+    /// The place of the form that names it.
+    In(Form),
+}
+
+impl Asked {
+    fn of(request: &Request) -> Self {
+        let (method, uri, headers) = (request.method(), request.uri(), request.headers());
+        let named = || Self::Named(Protocol::of(uri, headers), Operation::of(method, uri, headers));
+        Form::of(method, uri, headers).map_or_else(named, Self::In)
+    }
+
+    const fn protocol(&self) -> Protocol {
+        match self {
+            Self::Named(protocol, _) => *protocol,
+            Self::In(_) => Protocol::Query,
+        }
+    }
+
+    /// The operation, if the head names it.
+    fn named(&self) -> Option<Operation> {
+        match self {
+            Self::Named(_, operation) => operation.as_ref().ok().copied(),
+            Self::In(_) => None,
+        }
+    }
+
+    /// The service that it is for, as far as the head tells: the sender of a form is answered by IAM until it is read.
+    fn service(&self, headers: &HeaderMap) -> AwsService {
+        match self {
+            Self::Named(_, Ok(operation)) => operation.service(),
+            Self::Named(Protocol::Cbor, _) => AwsService::CloudWatch,
+            Self::Named(Protocol::Json10, _) if matches!(target(headers), Some((AwsService::CloudWatch, _))) => {
+                AwsService::CloudWatch
+            }
+            Self::Named(_, Err(_)) => AwsService::SecretsManager,
+            Self::In(_) => AwsService::Iam,
+        }
+    }
+
+    /// The operation, and the bytes that its input is read from.
+    fn operation<'a>(self, head: &'a Parts, body: &'a [u8]) -> Result<(Operation, &'a [u8]), ApiError> {
+        let query = head.uri.query().unwrap_or_default();
+        let form = match self {
+            Self::Named(_, operation) => return Ok((operation?, body)),
+            Self::In(Form::Query) => query.as_bytes(),
+            Self::In(Form::Body) if query.is_empty() => body,
+            Self::In(Form::Body) => {
+                let text = "A request that has its parameters in its body has none in its query.";
+                return Err(ApiError::new(ErrorCode::Serialization, text));
+            }
+        };
+        Ok((Operation::of_form(form)?, form))
+    }
+}
+
+impl<A: UseCases> Front<A> {
+    /// Answers a request, and tells in `spoken_for` which service does.
+    async fn answer(
+        &self,
+        asked: Asked,
+        request: Request,
+        request_id: &str,
+        spoken_for: &mut AwsService,
+    ) -> Result<Answer<Bytes>, ApiError> {
+        let (head, body) = request.into_parts();
+        let (mut operation, protocol) = (asked.named(), asked.protocol());
+        let received = self.receive(asked, &head, body, request_id, &mut operation).await;
+        *spoken_for = operation.map_or(*spoken_for, Operation::service);
+        let (held, caller, body) = received.inspect_err(|error| {
+            let turned_away = TurnedAway {
+                operation: operation.map(Operation::declared),
+                request_id,
+                peer: peer(&head),
+                user_agent: user_agent(&head),
+                tls: tls(&head),
+                host: host(&head),
+                certificate: None,
+                access_key: None,
+            };
+            self.api.turned_away(&turned_away, error);
+        })?;
+        let operation = operation.ok_or(ErrorCode::UnknownOperation)?;
+        let format = operation.service().format(protocol, accepts_json(&head.headers));
+        let is_packed = operation.service() == AwsService::CloudWatch && gzip::is_used(&head.headers);
+        self.run(operation, (protocol, format), &caller, (body, &held), is_packed).await
+    }
+
+    /// Reads a request as far as no secret is needed: its sender, and the bytes of its input, which take room until it
+    /// is answered. `known` is the operation, once the request has named it.
+    async fn receive(
+        &self,
+        asked: Asked,
+        head: &Parts,
+        body: Body,
+        request_id: &str,
+        known: &mut Option<Operation>,
+    ) -> Result<(Held, Caller, Zeroizing<Vec<u8>>), ApiError> {
+        let peer = peer(head);
+        let held = self.api.intake().begin(peer, body.size_hint().lower())?;
+        let body = body::read(body, &held).await?;
+        let is_packed_form = asked.protocol() == Protocol::Query && gzip::is_used(&head.headers);
+        let (operation, input) = match is_packed_form {
+            // Its name is packed too, and no other operation is ever compressed.
+            true => (Operation::put_metric_data()?, &body[..]),
+            false => asked.operation(head, &body)?,
+        };
+        *known = Some(operation);
+        if operation.is_unsigned() && input.len() > limits::UNPROVED_BODY_BYTES {
+            let text = format!("A request without a signature has at most {} bytes.", limits::UNPROVED_BODY_BYTES);
+            return Err(ApiError::new(ErrorCode::RequestTooLarge, text));
+        }
+        let (credential, region) = match operation.is_unsigned() {
+            true => (Credential::Nothing, self.api.regions().first().cloned()),
+            false => self.signed(operation.service(), head, &body).map_err(|error| self.api.nameless(peer, error))?,
+        };
+        let caller = Caller {
+            region: region.ok_or(ErrorCode::ServiceUnavailable)?,
+            consistency: consistency(&head.headers),
+            credential,
+            request_id: request_id.to_owned(),
+            peer,
+            user_agent: user_agent(head).map(str::to_owned),
+            tls: tls(head),
+            host: host(head).map(str::to_owned),
+            // A slow client spends its own time on its body, not the time of the service.
+            arrived: Instant::now(),
+            patience: None,
+        };
+        // A form in the query goes on as a body.
+        let body = if std::ptr::eq(input, &**body) { body } else { Zeroizing::new(input.to_vec()) };
+        Ok((held, caller, body))
+    }
+
+    /// The signature, which waits for its secret, and the region that it asks in.
+    fn signed(&self, service: AwsService, head: &Parts, body: &[u8]) -> Result<(Credential, Option<Region>), ApiError> {
+        let regions = if service.is_global() { &*self.global_regions } else { self.api.regions() };
+        let expected = Expected { service: service.signing_name(), regions, now: self.api.now() };
+        let signed = SignedRequest::parse(&Received::new(head, body), &expected, &self.keys)?;
+        // A service of no region may be asked in one that is not served.
+        let region = Some(signed.region()).filter(|region| self.api.regions().contains(region));
+        let region = region.or(self.api.regions().first()).cloned();
+        Ok((Credential::Signature(Arc::new(signed)), region))
+    }
+
+    /// Reads the body as the operation's input, asks the service, and writes what it answers.
+    async fn run(
+        &self,
+        operation: Operation,
+        (protocol, format): (Protocol, Format),
+        caller: &Caller,
+        (body, held): (Zeroizing<Vec<u8>>, &Held),
+        is_packed: bool,
+    ) -> Result<Answer<Bytes>, ApiError> {
+        let mut asked = service::Request::new(operation.declared());
+        if (is_packed || body.len() > limits::SMALL_BODY_BYTES) && !operation.is_unsigned() {
+            self.api.prove(Some(operation.declared()), caller).await?;
+        }
+        let message = operation.declared().request;
+        let body = if is_packed { gzip::decompress(&body, held) } else { Ok(body) };
+        let read = body.and_then(|body| match protocol {
+            Protocol::Json | Protocol::Json10 => json::read(&body, message, asked.input()),
+            Protocol::Cbor => cbor::read(&body, message, asked.input()),
+            Protocol::Query => query::read(&body, message, asked.input()),
+        });
+        if let Err(error) = read {
+            return self.api.refuse(operation.declared(), caller, error).await;
+        }
+        let Answer { output, applied_index, age } = self.api.call(caller, asked).await?;
+        let output = match format {
+            Format::AwsJson => json::write(&*output)?,
+            Format::AwsJson10 if !output.has_members() => Bytes::from_static(b"{}"),
+            Format::AwsJson10 => json::write(&*output)?,
+            Format::Cbor => cbor::write(&*output),
+            Format::Xml => query::answered(operation, &*output, &caller.request_id),
+            Format::Json => json::write_enveloped(operation.declared().name, &*output, &caller.request_id)?,
+        };
+        Ok(Answer { output, applied_index, age })
+    }
+}
+
+fn peer(head: &Parts) -> Option<IpAddr> {
+    head.extensions.get::<ConnectionInfo>().map(|connection| connection.peer_addr.ip())
+}
+
+fn tls(head: &Parts) -> Option<TlsDetails> {
+    head.extensions.get::<ConnectionInfo>()?.tls
+}
+
+/// The host that the client named. HTTP/2 has it in the place of the header.
+fn host(head: &Parts) -> Option<&str> {
+    let authority = head.uri.authority().map(Authority::as_str);
+    authority.or_else(|| head.headers.get(HOST)?.to_str().ok())
+}
+
+fn user_agent(head: &Parts) -> Option<&str> {
+    head.headers.get(USER_AGENT).and_then(|agent| agent.to_str().ok())
+}
+
+/// The consistency that the request asks for, in one text however often it asks. The service parses it.
+fn consistency(headers: &HeaderMap) -> Option<String> {
+    let asked = headers.get_all(CONSISTENCY_HEADER).iter();
+    let texts = asked.map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned());
+    texts.reduce(|all, one| all + "," + &one)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,68 @@
+//! Opens backups for reading. An increment is combined with its full backup from the same destination.
+
+use std::io::{BufReader, Read};
+use std::path::{Path, PathBuf};
+
+use storage::backup::{BackupError, BackupHeader, BackupReader};
+
+use crate::destination::{Place, READ_BYTES, blocking};
+use crate::directory;
+use crate::error::PlaceError;
+use crate::file_name::BackupName;
+use crate::listing::Found;
+use crate::progress::Meter;
+
+/// A backup whose header was read. Its further calls block.
+pub type OpenBackup = BackupReader<BufReader<Box<dyn Read + Send>>>;
+
+impl Place {
+    /// Splits a path into its directory and its file name.
+    pub fn of_file(path: &Path) -> (Self, PathBuf) {
+        let mut components = path.components();
+        let file = components.next_back().map(|name| PathBuf::from(name.as_os_str())).unwrap_or_default();
+        let directory = Some(components.as_path()).filter(|directory| !directory.as_os_str().is_empty());
+        (Self::Directory(directory.unwrap_or(Path::new(".")).to_owned()), file)
+    }
+
+    /// Opens the backup in a file or object of any name. `meter` counts the bytes that are read from it.
+    ///
+    /// # Errors
+    /// [`PlaceError`].
+    pub async fn open(&self, file: &Path, meter: &Meter) -> Result<OpenBackup, PlaceError> {
+        let backup = self.open_single(file, meter).await?;
+        let Some(name) = BackupName::of(backup.header()).full() else { return Ok(backup) };
+        let increment = backup.header().clone();
+        let full = async { self.open_single(&self.find_full(&name, &increment).await?, meter).await };
+        let full = full.await.map_err(|error| PlaceError::WithoutFull(name, Box::new(error)))?;
+        Ok(backup.with_full(full)?)
+    }
+
+    async fn open_single(&self, file: &Path, meter: &Meter) -> Result<OpenBackup, PlaceError> {
+        begin(match self {
+            Self::Directory(directory) => directory::open(&directory.join(file), meter).await?,
+            Self::Bucket(bucket) => meter.reader(bucket.open_entry(&file.to_string_lossy()).await?, 0),
+        })
+        .await
+    }
+
+    /// Returns the file that holds the full backup of an increment.
+    async fn find_full(&self, name: &BackupName, increment: &BackupHeader) -> Result<PathBuf, PlaceError> {
+        let is_wanted = |found: &Found| {
+            found.name == *name && (found.cluster, found.founding) == (increment.cluster, increment.founding)
+        };
+        // The generated name is only a shortcut, which also works without permission to list the destination.
+        let generated = PathBuf::from(name.to_string());
+        let shortcut = match self.open_single(&generated, &Meter::default()).await {
+            Ok(full) if is_wanted(&Found::new(&generated, full.header(), 0, true)) => return Ok(generated),
+            Ok(_) => BackupError::NeedsFull(name.index).into(),
+            Err(error) => error,
+        };
+        let found = self.list().await?.backups.into_iter().rfind(is_wanted);
+        found.map(|found| found.file).ok_or(shortcut)
+    }
+}
+
+/// Reads the header.
+pub(crate) async fn begin(file: Box<dyn Read + Send>) -> Result<OpenBackup, PlaceError> {
+    blocking(move || Ok(BackupReader::begin(BufReader::with_capacity(READ_BYTES, file))?)).await
+}

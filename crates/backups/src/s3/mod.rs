@@ -1,0 +1,147 @@
+//! Backups in a bucket of an S3-compatible store.
+//!
+//! Requests use the plainest form of S3, so that every store accepts them: checksums are in headers, and no body is
+//! chunked or has a trailer. An object appears only with the last request of its upload.
+//!
+//! The `object_store` crate cannot replace this client. As of 0.14 it cannot list object versions or delete one, which
+//! retention needs in versioned and locked buckets. It also cannot list abandoned uploads or follow a region redirect.
+
+mod download;
+mod endpoint;
+#[cfg(test)]
+mod fake;
+mod files;
+#[cfg(any(test, fuzzing))]
+pub mod fuzz;
+mod listing;
+mod multipart;
+mod request;
+mod response;
+mod retry;
+mod sigv4;
+#[cfg(test)]
+mod tests;
+mod upload;
+mod versioning;
+
+use std::fmt;
+use std::io::Read;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use key_service::Barrier;
+use net::Proxies;
+use storage::backup::BackupSum;
+
+use self::endpoint::Address;
+use crate::destination::Pieces;
+use crate::error::PlaceError;
+use crate::file_name::BackupName;
+use crate::listing::Entry;
+
+pub use self::endpoint::AddressingStyle;
+pub use self::sigv4::Credentials;
+
+/// Beginning of the address of a bucket.
+pub(crate) const SCHEME: &str = "s3://";
+
+/// Tells whether an address that a host stands for may be connected to.
+pub type MayReach = Arc<dyn Fn(&str, SocketAddr) -> bool + Send + Sync>;
+
+/// The server of a bucket.
+#[derive(Clone, Debug, Default)]
+pub struct Store {
+    /// `https://host[:port]`, or `http://` for a store without TLS; AWS's own if absent.
+    pub endpoint: Option<String>,
+    /// The region to try first. The store may redirect to another.
+    pub region: Option<String>,
+    /// Authorities that its certificate may be of, in PEM; those of the system if absent.
+    pub authorities: Option<String>,
+    /// The position of the bucket name in URLs.
+    pub addressing_style: AddressingStyle,
+    /// The proxies between this machine and the store.
+    pub proxies: Proxies,
+}
+
+/// A part of a bucket: all objects whose names begin with a prefix.
+#[derive(Clone)]
+pub struct Bucket {
+    address: Address,
+    /// Empty, or with a slash at its end.
+    prefix: String,
+    authorities: Option<String>,
+    proxies: Proxies,
+    credentials: Option<Credentials>,
+    may_reach: MayReach,
+}
+
+impl fmt::Debug for Bucket {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Bucket({SCHEME}{}/{} at {})", self.address.bucket, self.prefix, self.address.endpoint())
+    }
+}
+
+impl Bucket {
+    /// The bucket of an address `s3://bucket/prefix`.
+    ///
+    /// # Errors
+    /// [`PlaceError::Address`], and [`PlaceError::Settings`] for an invalid endpoint or region.
+    pub fn new(
+        address: &str,
+        store: &Store,
+        credentials: Option<Credentials>,
+        may_reach: MayReach,
+    ) -> Result<Self, PlaceError> {
+        let wrong = || match address.contains('@') {
+            // The address may contain a password, so the error must not quote it.
+            true => PlaceError::Settings("the destination must be s3://BUCKET/PREFIX, without credentials".to_owned()),
+            false => PlaceError::Address(address.to_owned()),
+        };
+        let (name, prefix) =
+            address.strip_prefix(SCHEME).map(|rest| rest.split_once('/').unwrap_or((rest, ""))).ok_or_else(wrong)?;
+        let is_name = |byte: u8| byte.is_ascii_alphanumeric() || b".-_".contains(&byte);
+        if name.is_empty() || !name.bytes().all(is_name) {
+            return Err(wrong());
+        }
+        let prefix = prefix.trim_matches('/');
+        Ok(Self {
+            address: Address::new(name, store)?,
+            prefix: if prefix.is_empty() { String::new() } else { format!("{prefix}/") },
+            authorities: store.authorities.clone(),
+            proxies: store.proxies.clone(),
+            credentials,
+            may_reach,
+        })
+    }
+
+    fn object(&self, name: &BackupName) -> String {
+        format!("{}{name}", self.prefix)
+    }
+
+    pub(crate) async fn put(
+        &self,
+        name: &BackupName,
+        pieces: Pieces,
+        barrier: Option<Arc<Barrier>>,
+    ) -> Result<BackupSum, PlaceError> {
+        let of_cluster = format!("{}conclave-{}-", self.prefix, name.cluster);
+        Box::pin(self.upload(&self.object(name), &of_cluster, pieces, barrier)).await
+    }
+
+    /// Lists the objects directly under the prefix, whatever their names are.
+    pub(crate) async fn list(&self) -> Result<Vec<Entry>, PlaceError> {
+        let entries = Box::pin(self.objects(&self.prefix)).await?.into_iter().filter_map(|object| {
+            let name = object.key.strip_prefix(&self.prefix).filter(|name| !name.is_empty() && !name.contains('/'))?;
+            Some(Entry { name: name.to_owned(), bytes: object.bytes, at: object.at })
+        });
+        Ok(entries.collect())
+    }
+
+    pub(crate) async fn open_entry(&self, name: &str) -> Result<Box<dyn Read + Send>, PlaceError> {
+        Box::pin(self.download(&format!("{}{name}", self.prefix))).await
+    }
+
+    pub(crate) async fn delete(&self, name: &BackupName) -> Result<(), PlaceError> {
+        Box::pin(self.remove(&self.object(name))).await
+    }
+}

@@ -1,0 +1,124 @@
+//! Cuts a backup into parts, and keeps its source alive while the store is busy.
+//!
+//! A node aborts a backup whose reader takes nothing for a minute, and a part can take much longer on a slow link.
+//! Reading ahead at full speed would only fill the buffer and then stall too, so the source is read at a trickle.
+
+use std::pin::pin;
+use std::time::Duration;
+
+use bytes::{Bytes, BytesMut};
+use futures_util::StreamExt;
+use types::limits;
+
+use crate::destination::{Pieces, Written};
+use crate::error::PlaceError;
+
+/// Bytes of a part. A store accepts 10,000 parts, and some require that all but the last have the same size.
+pub(super) const PART_BYTES: usize = if cfg!(test) { 128 } else { 16 << 20 };
+/// Pause between two reads of the trickle. Several pieces wait in the node's buffers, and each must leave within
+/// [`limits::BACKUP_READ_TIMEOUT`].
+const TRICKLE_PAUSE: Duration = Duration::from_secs(limits::BACKUP_READ_TIMEOUT.as_secs() / 6);
+/// Bytes of each read of the trickle.
+const TRICKLE_BYTES: usize = limits::SNAPSHOT_CHUNK_BYTES;
+/// Bytes by which the store may fall behind the trickle.
+const MAX_BUFFERED_BYTES: usize = 64 << 20;
+
+/// The parts of a backup.
+pub(super) struct Parts {
+    /// `None` after the last piece.
+    pieces: Option<Pieces>,
+    buffer: BytesMut,
+    written: Written,
+    /// The URL of the store, for errors.
+    endpoint: String,
+}
+
+impl Parts {
+    pub(super) fn new(pieces: Pieces, endpoint: String) -> Self {
+        Self { pieces: Some(pieces), buffer: BytesMut::new(), written: Written::default(), endpoint }
+    }
+
+    /// Returns the next part, and whether it is the last.
+    pub(super) async fn next(&mut self) -> Result<(Bytes, bool), PlaceError> {
+        self.fill(PART_BYTES + 1).await?;
+        let part = self.buffer.split_to(self.buffer.len().min(PART_BYTES)).freeze();
+        Ok((part, self.buffer.is_empty()))
+    }
+
+    /// Runs requests to the store, and reads the source at a trickle meanwhile.
+    pub(super) async fn during<T>(
+        &mut self,
+        work: impl Future<Output = Result<T, PlaceError>>,
+    ) -> Result<T, PlaceError> {
+        let trickle = pin!(async {
+            while self.pieces.is_some() {
+                tokio::time::sleep(TRICKLE_PAUSE).await;
+                if self.buffer.len() >= MAX_BUFFERED_BYTES {
+                    return Err(PlaceError::TooSlow(self.endpoint.clone()));
+                }
+                self.fill(self.buffer.len() + TRICKLE_BYTES).await?;
+            }
+            std::future::pending().await
+        });
+        tokio::select! {
+            outcome = Box::pin(work) => outcome,
+            failure = trickle => failure,
+        }
+    }
+
+    /// Returns the length and checksum of everything that was read.
+    pub(super) fn into_written(self) -> Written {
+        self.written
+    }
+
+    /// Reads until the buffer has `bytes` or the source is exhausted. Cancelling it loses nothing.
+    async fn fill(&mut self, bytes: usize) -> Result<(), PlaceError> {
+        while self.buffer.len() < bytes
+            && let Some(pieces) = &mut self.pieces
+        {
+            match pieces.next().await.transpose().map_err(PlaceError::Pieces)? {
+                Some(piece) => {
+                    self.written.add(&piece);
+                    self.buffer.extend_from_slice(&piece);
+                }
+                None => self.pieces = None,
+            }
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::stream;
+    use tokio::time::{Instant, sleep};
+
+    use super::*;
+
+    /// An endless backup that fails, as a node's does, when it is not read for too long.
+    fn parts() -> Parts {
+        let mut last_read = Instant::now();
+        let pieces = stream::repeat_with(move || {
+            let idle = std::mem::replace(&mut last_read, Instant::now()).elapsed();
+            if idle < limits::BACKUP_READ_TIMEOUT { Ok(vec![0; TRICKLE_BYTES].into()) } else { Err("idle".to_owned()) }
+        });
+        Parts::new(pieces.boxed(), "https://store.test".to_owned())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn source_survives_a_slow_part() {
+        let mut parts = parts();
+        let slow_part = async {
+            sleep(Duration::from_mins(10)).await;
+            Ok(())
+        };
+        parts.during(slow_part).await.unwrap();
+        parts.fill(parts.buffer.len() + 1).await.unwrap();
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn buffer_is_bounded_and_the_error_names_the_store() {
+        let error = parts().during::<()>(std::future::pending()).await.unwrap_err();
+        assert!(error.to_string().starts_with("the store at https://store.test is too slow"), "{error}");
+    }
+}

@@ -1,0 +1,203 @@
+//! Uploads: a single request for a small object, and a multipart upload for a large one.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::{Method, StatusCode};
+use jiff::Timestamp as Moment;
+use key_service::Barrier;
+use storage::backup::{BackupError, BackupSum};
+
+use super::Bucket;
+use super::multipart::Parts;
+use super::request::{Call, parse};
+use super::response::text;
+use super::retry::{Retry, is_transient};
+use super::versioning::{NULL_VERSION, is_unsupported};
+use crate::destination::{Pieces, Written};
+use crate::error::PlaceError;
+
+/// Age at which an unfinished multipart upload counts as abandoned.
+const ABANDONED_AFTER: Duration = Duration::from_hours(24);
+
+/// The outcome of the request that creates the object.
+enum Commit {
+    /// The store confirmed it, with a version ID in a versioned bucket.
+    Confirmed(Option<String>),
+    /// The request failed, but one of its attempts may have taken effect.
+    Unknown(PlaceError),
+}
+
+impl Bucket {
+    /// Uploads a backup and reads it back. `stale_prefix` selects the abandoned uploads to abort first.
+    pub(super) async fn upload(
+        &self,
+        key: &str,
+        stale_prefix: &str,
+        pieces: Pieces,
+        barrier: Option<Arc<Barrier>>,
+    ) -> Result<BackupSum, PlaceError> {
+        let mut parts = Parts::new(pieces, self.address.endpoint());
+        let is_new = parts.during(self.prepare(key, stale_prefix)).await?;
+        let mut upload = Upload { bucket: self, key, id: None };
+        let commit = match Box::pin(upload.send(&mut parts)).await {
+            Ok(commit) => commit,
+            Err(error) => {
+                upload.abort().await;
+                return Err(error);
+            }
+        };
+        let error = match Box::pin(self.read_back(key, &commit, parts.into_written(), barrier)).await {
+            Ok(sum) => return Ok(sum),
+            Err(error) => error,
+        };
+        Err(match commit {
+            Commit::Confirmed(version) => {
+                self.discard(key, version.as_deref(), is_new || is_corrupt(&error), error).await
+            }
+            Commit::Unknown(failure) => {
+                upload.abort().await;
+                let is_absent = error.status() == Some(StatusCode::NOT_FOUND);
+                if is_absent { failure } else { self.discard(key, None, is_new, failure).await }
+            }
+        })
+    }
+
+    /// Aborts abandoned uploads, and returns whether `key` is known to be unused. Backups of an idle cluster have the
+    /// same name.
+    async fn prepare(&self, key: &str, stale_prefix: &str) -> Result<bool, PlaceError> {
+        match self.abort_abandoned(stale_prefix).await {
+            Ok(()) => {}
+            // The upload would fail the same way, after as many attempts.
+            Err(error @ (PlaceError::Unreachable { .. } | PlaceError::Silent(_))) => return Err(error),
+            Err(error) if is_unsupported(&error) || error.status() == Some(StatusCode::FORBIDDEN) => {
+                tracing::debug!(error = error.with_causes(), "the store does not list multipart uploads");
+            }
+            Err(error) => tracing::warn!(error = error.with_causes(), "cannot list abandoned multipart uploads"),
+        }
+        // An error only makes the cleanup after a failure more cautious.
+        Ok(self.objects(key).await.is_ok_and(|objects| objects.iter().all(|object| object.key != key)))
+    }
+
+    /// Aborts the uploads of writers that were killed. Their parts are invisible, but cost money.
+    async fn abort_abandoned(&self, prefix: &str) -> Result<(), PlaceError> {
+        let listing = self.document(Call::new(Method::GET, None, &[("prefix", prefix), ("uploads", "")])).await?;
+        for upload in parse(listing.text).await? {
+            let started = upload.member("Initiated").and_then(|started| started.parse::<Moment>().ok());
+            let age = started.and_then(|started| Duration::try_from(Moment::now().duration_since(started)).ok());
+            if let (Some(key), Some(id)) = (upload.member("Key"), upload.member("UploadId"))
+                && key.starts_with(prefix)
+                && age.is_some_and(|age| age > ABANDONED_AFTER)
+            {
+                Upload { bucket: self, key, id: Some(id.to_owned()) }.abort().await;
+            }
+        }
+        Ok(())
+    }
+
+    /// Compares the stored object with what was sent. This also decides a commit whose outcome is unknown.
+    async fn read_back(
+        &self,
+        key: &str,
+        commit: &Commit,
+        written: Written,
+        barrier: Option<Arc<Barrier>>,
+    ) -> Result<BackupSum, PlaceError> {
+        let (is_unknown, mut retry) = (matches!(commit, Commit::Unknown(_)), Retry::default());
+        loop {
+            match self.download(key).await {
+                Ok(object) => return written.compare(object, barrier).await,
+                // The store may still be assembling the object.
+                Err(error) if is_unknown && error.status() == Some(StatusCode::NOT_FOUND) && retry.pause().await => {}
+                Err(error) => return Err(error),
+            }
+        }
+    }
+
+    /// Removes an object that could not be verified, and returns the error to report. Without a version ID it is only
+    /// removed if `is_expendable`, because it may be an earlier backup of the same name, or the only copy of one.
+    async fn discard(&self, key: &str, version: Option<&str>, is_expendable: bool, error: PlaceError) -> PlaceError {
+        let removed = match version.filter(|version| *version != NULL_VERSION) {
+            Some(version) => Some(self.delete_version(key, version).await),
+            None if is_expendable => Some(self.remove(key).await),
+            None => None,
+        };
+        match removed {
+            Some(Ok(())) => return error,
+            Some(Err(error)) => tracing::warn!(key, error = error.with_causes(), "cannot delete an unverified backup"),
+            None => {}
+        }
+        PlaceError::Unverified { key: key.to_owned(), source: Box::new(error) }
+    }
+}
+
+/// Returns whether a read-back failed because of the content, rather than the download.
+const fn is_corrupt(error: &PlaceError) -> bool {
+    matches!(error, PlaceError::Differs | PlaceError::Backup(_))
+        && !matches!(error, PlaceError::Backup(BackupError::Read(_)))
+}
+
+struct Upload<'a> {
+    bucket: &'a Bucket,
+    key: &'a str,
+    /// The ID of the multipart upload, once one was started.
+    id: Option<String>,
+}
+
+impl Upload<'_> {
+    async fn send(&mut self, parts: &mut Parts) -> Result<Commit, PlaceError> {
+        let (mut part, mut is_last) = parts.next().await?;
+        if is_last {
+            return self.commit(Method::PUT, &[], part).await;
+        }
+        let id = parts.during(self.start()).await?;
+        self.id = Some(id.clone());
+        let mut manifest = String::new();
+        for number in 1_u32.. {
+            let etag = parts.during(self.send_part(&id, number, part)).await?;
+            let etag = etag.replace('&', "&amp;").replace('<', "&lt;");
+            manifest.push_str(&format!("<Part><PartNumber>{number}</PartNumber><ETag>{etag}</ETag></Part>"));
+            if is_last {
+                break;
+            }
+            (part, is_last) = parts.next().await?;
+        }
+        let manifest = format!("<CompleteMultipartUpload>{manifest}</CompleteMultipartUpload>");
+        self.commit(Method::POST, &[("uploadId", &id)], manifest.into()).await
+    }
+
+    async fn start(&self) -> Result<String, PlaceError> {
+        let started = self.bucket.document(Call::new(Method::POST, Some(self.key), &[("uploads", "")])).await?;
+        Ok(text(&parse(started.text).await?, "UploadId").ok_or(PlaceError::Answer)?.to_owned())
+    }
+
+    /// Uploads a part and returns its ETag.
+    async fn send_part(&self, id: &str, number: u32, body: Bytes) -> Result<String, PlaceError> {
+        let number = number.to_string();
+        let query = [("partNumber", &*number), ("uploadId", id)];
+        let response =
+            self.bucket.request(Call { body, ..Call::new(Method::PUT, Some(self.key), &query) }, &[]).await?;
+        Ok(response.header("etag").ok_or(PlaceError::Answer)?.to_owned())
+    }
+
+    async fn commit(&self, method: Method, query: &[(&str, &str)], body: Bytes) -> Result<Commit, PlaceError> {
+        match self.bucket.document(Call { method, object: Some(self.key), query, body }).await {
+            Ok(response) => Ok(Commit::Confirmed(response.version)),
+            // A retry gets NoSuchUpload if the attempt whose response was lost completed the upload.
+            Err(error) if is_transient(&error) || error.has_code("NoSuchUpload") => Ok(Commit::Unknown(error)),
+            Err(error) => Err(error),
+        }
+    }
+
+    async fn abort(&self) {
+        let Some(id) = &self.id else { return };
+        match self.bucket.request(Call::new(Method::DELETE, Some(self.key), &[("uploadId", id)]), &[]).await {
+            Err(error) if !error.has_code("NoSuchUpload") => {
+                let error = error.with_causes();
+                tracing::warn!(key = self.key, error, "cannot abort a multipart upload; its parts stay in the bucket");
+            }
+            _ => {}
+        }
+    }
+}

@@ -1,0 +1,175 @@
+//! Versioned buckets, which include all buckets with Object Lock.
+//!
+//! There a plain DELETE always succeeds, frees nothing and hides the object behind a delete marker. So objects are
+//! deleted by version ID, which either frees their space or is refused for a locked version.
+
+use http::{Method, StatusCode};
+
+use super::Bucket;
+use super::listing::{MAX_LISTED_OBJECTS, MAX_LISTING_PAGES, Object, is_truncated, marker};
+use super::request::{Call, parse, version_of};
+use super::response::{Element, root};
+use crate::error::PlaceError;
+
+/// The version ID of an object that was written while versioning was off.
+pub(super) const NULL_VERSION: &str = "null";
+/// Versions of one object that are deleted without a listing.
+const MAX_UNLISTED_VERSIONS: usize = 100;
+
+/// The outcome of ListObjectVersions.
+pub(super) enum Versions {
+    /// Ordered by key, and from newest to oldest within a key.
+    Listed(Vec<Version>),
+    /// The store has no versioning.
+    Unsupported,
+    /// There may be versions, but they cannot be listed for this reason.
+    Unknown(&'static str),
+}
+
+/// A version of an object, or a delete marker.
+pub(super) struct Version {
+    key: String,
+    id: String,
+    /// `None` for a delete marker.
+    pub(super) object: Option<Object>,
+}
+
+impl Version {
+    fn parse(entry: &Element) -> Result<Self, PlaceError> {
+        Ok(Self {
+            key: entry.member("Key").ok_or(PlaceError::Answer)?.to_owned(),
+            id: entry.member("VersionId").filter(|id| !id.is_empty()).unwrap_or(NULL_VERSION).to_owned(),
+            object: (entry.name == "Version").then(|| Object::parse(entry)).transpose()?,
+        })
+    }
+}
+
+impl Bucket {
+    /// Returns the reason why listings may miss backups that survive as old versions, if there is one.
+    ///
+    /// # Errors
+    /// [`PlaceError`] if the store fails.
+    pub async fn unlisted_versions(&self) -> Result<Option<&'static str>, PlaceError> {
+        Ok(match self.versions(&self.prefix).await? {
+            Versions::Unknown(reason) => Some(reason),
+            Versions::Listed(_) | Versions::Unsupported => None,
+        })
+    }
+
+    /// Lists the versions and delete markers whose keys start with `prefix`.
+    pub(super) async fn versions(&self, prefix: &str) -> Result<Versions, PlaceError> {
+        let (mut versions, mut next_key, mut next_id) = (Vec::new(), None::<String>, None::<String>);
+        for _ in 0..MAX_LISTING_PAGES {
+            let mut query = vec![("delimiter", "/"), ("prefix", prefix), ("versions", "")];
+            query.extend(next_key.as_deref().map(|key| ("key-marker", key)));
+            query.extend(next_id.as_deref().map(|id| ("version-id-marker", id)));
+            let page = match self.document(Call::new(Method::GET, None, &query)).await {
+                Ok(page) => page.text,
+                Err(error) if next_key.is_some() => return Err(error),
+                Err(error) if error.status() == Some(StatusCode::FORBIDDEN) => {
+                    return Ok(Versions::Unknown("the store's access key lacks s3:ListBucketVersions"));
+                }
+                Err(error) if is_unsupported(&error) => return Ok(Versions::Unsupported),
+                Err(error) => return Err(error),
+            };
+            let is_standard = matches!(root(&page), Some("ListVersionsResult" | "ListObjectVersionsResult"));
+            let page = parse(page).await?;
+            let mut entries = page.iter().filter(|entry| matches!(&*entry.name, "Version" | "DeleteMarker"));
+            if !is_standard {
+                // A store that does not know the parameter returns an ordinary listing.
+                let foreign = Versions::Unknown("the store lists versions in a format other than S3's");
+                return Ok(if entries.next().is_some() { foreign } else { Versions::Unsupported });
+            }
+            for entry in entries {
+                versions.push(Version::parse(entry)?);
+            }
+            if versions.len() > MAX_LISTED_OBJECTS {
+                return Err(PlaceError::ListingTooLong { limit: MAX_LISTED_OBJECTS, unit: "versions" });
+            }
+            if !is_truncated(&page) {
+                return Ok(Versions::Listed(versions));
+            }
+            next_key = Some(marker(&page, "NextKeyMarker").ok_or(PlaceError::Answer)?);
+            next_id = marker(&page, "NextVersionIdMarker");
+        }
+        Err(PlaceError::ListingTooLong { limit: MAX_LISTING_PAGES, unit: "pages" })
+    }
+
+    /// Returns the ID of the newest version of `key` that holds data.
+    pub(super) async fn newest_version(&self, key: &str) -> Result<Option<String>, PlaceError> {
+        let mut versions = self.versions_of(key).await?.into_iter();
+        Ok(versions.find(|version| version.object.is_some()).map(|version| version.id))
+    }
+
+    /// Deletes all versions of an object. An object that cannot be deleted stays visible.
+    pub(super) async fn remove(&self, key: &str) -> Result<(), PlaceError> {
+        let mut versions = self.versions_of(key).await?;
+        if versions.iter().all(|version| version.id == NULL_VERSION && version.object.is_some()) {
+            return self.remove_unlisted(key).await;
+        }
+        // Oldest first, so that a refusal leaves the current version in place; delete markers last.
+        versions.reverse();
+        versions.sort_by_key(|version| version.object.is_none());
+        for version in versions {
+            self.delete_version(key, &version.id).await?;
+        }
+        Ok(())
+    }
+
+    pub(super) async fn delete_version(&self, key: &str, id: &str) -> Result<(), PlaceError> {
+        match self.request(Call::new(Method::DELETE, Some(key), &[("versionId", id)]), &[]).await {
+            // An attempt whose response was lost has deleted it.
+            Err(error) if error.has_code("NoSuchVersion") || error.has_code("NoSuchKey") => Ok(()),
+            outcome => outcome.map(drop),
+        }
+    }
+
+    /// Returns the versions of one object; none if the store does not list them.
+    async fn versions_of(&self, key: &str) -> Result<Vec<Version>, PlaceError> {
+        let Versions::Listed(mut versions) = self.versions(key).await? else { return Ok(Vec::new()) };
+        versions.retain(|version| version.key == key);
+        Ok(versions)
+    }
+
+    /// Deletes an object whose version IDs no listing has revealed. Deleting the current version exposes the next.
+    async fn remove_unlisted(&self, key: &str) -> Result<(), PlaceError> {
+        for _ in 0..MAX_UNLISTED_VERSIONS {
+            // Unlike HEAD, GET has an error code in its response. The body is not read.
+            let version = match self.request(Call::new(Method::GET, Some(key), &[]), &[]).await {
+                // Some stores report the null ID in unversioned buckets, where keys have no right to delete versions.
+                Ok(response) => version_of(&response).filter(|id| id != NULL_VERSION),
+                Err(error) if error.has_code("NoSuchKey") => return Ok(()),
+                Err(error) => return Err(error),
+            };
+            match version {
+                Some(id) => self.delete_version(key, &id).await?,
+                None => return self.remove_unversioned(key).await,
+            }
+        }
+        Err(PlaceError::ListingTooLong { limit: MAX_UNLISTED_VERSIONS, unit: "versions of one backup" })
+    }
+
+    /// Deletes an object without a version ID.
+    async fn remove_unversioned(&self, key: &str) -> Result<(), PlaceError> {
+        let response = match self.request(Call::new(Method::DELETE, Some(key), &[]), &[]).await {
+            Err(error) if error.has_code("NoSuchKey") => return Ok(()),
+            response => response?,
+        };
+        let is_marker = response.header("x-amz-delete-marker") == Some("true");
+        let Some(marker) = version_of(&response).filter(|id| is_marker && id != NULL_VERSION) else { return Ok(()) };
+        // Versioning was enabled after the object was written. The marker goes even if the data must stay.
+        let deleted = self.delete_version(key, NULL_VERSION).await;
+        self.delete_version(key, &marker).await.and(deleted)
+    }
+}
+
+/// Returns whether the store has rejected an operation as one that it does not implement.
+pub(super) fn is_unsupported(error: &PlaceError) -> bool {
+    match error.status() {
+        Some(StatusCode::NOT_IMPLEMENTED | StatusCode::METHOD_NOT_ALLOWED) => true,
+        Some(StatusCode::BAD_REQUEST) => {
+            ["InvalidArgument", "InvalidRequest", "NotImplemented"].iter().any(|code| error.has_code(code))
+        }
+        _ => false,
+    }
+}

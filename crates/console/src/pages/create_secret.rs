@@ -1,0 +1,202 @@
+//! "Store a new secret": the four steps of AWS's console.
+//!
+//! The steps are one form, which the script shows one step at a time. So the value travels once, with "Store".
+
+use api::console::PreviewScheduleInput;
+use api::keys::{DescribeKeyInput, ListAliasesInput};
+use api::rotations::ListRotatorsInput;
+use api::secrets::{
+    CreateSecretInput, DescribeSecretInput, PutResourcePolicyInput, ReplicaRegionInput, TagInput,
+    ValidateResourcePolicyInput,
+};
+use askama::Template;
+use axum::response::Response;
+use difference::Part;
+use http::StatusCode;
+use service::{PolicyKind, policy_warnings};
+use types::{ApiError, ErrorCode, Plaintext, SecretName};
+
+use super::{keys, rotation};
+use crate::form::Fields;
+use crate::key_value_editor;
+use crate::layout::{shown, status_of};
+use crate::request::{Visit, ask, ask_for_part, go, input, is_signed_out, new_token, refused};
+use crate::response_tree::Doc;
+
+const TAKEN: &str = "A secret with this name already exists.";
+
+#[derive(Template)]
+#[template(path = "store.html")]
+struct Page<'a> {
+    visit: &'a Visit<'a>,
+    token: String,
+    aliases: Doc,
+    rotators: Doc,
+}
+
+impl Page<'_> {
+    fn rows(&self) -> Vec<(&str, Part)> {
+        key_value_editor::typed(&self.visit.form)
+    }
+
+    /// The step with the field that the form was refused for, from 0.
+    fn step(&self) -> usize {
+        let is_of_name = |error: &ApiError| {
+            [ErrorCode::ResourceExists, ErrorCode::InvalidRequest, ErrorCode::MalformedPolicyDocument]
+                .contains(&error.code)
+        };
+        self.visit.failure.as_ref().is_some_and(is_of_name).into()
+    }
+
+    fn has_replica(&self, region: &str) -> bool {
+        self.visit.form.all("replica").any(|chosen| chosen == region)
+    }
+}
+
+pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let (aliases, rotators) =
+        (ask_for_part!(visit, ListAliasesInput { limit: 100 })?, ask_for_part!(visit, ListRotatorsInput {})?);
+    visit.show(&Page { visit, token: visit.form.some("token").unwrap_or_else(new_token), aliases, rotators })
+}
+
+pub(super) async fn act(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let (form, name) = (&visit.form, visit.form.some("name").unwrap_or_default());
+    // All that can be checked is checked before anything is made.
+    SecretName::parse(&name).map_err(|error| refused(format!("Secret name: {error}")))?;
+    let (value, policy) = (value(form)?, form.some("policy"));
+    if let Some(policy) = &policy {
+        must_pass(visit, policy).await?;
+    }
+    if form.has("rotates") {
+        form.some("rotator").ok_or_else(|| refused("Choose a rotation function, or switch rotation off."))?;
+        ask!(
+            visit,
+            PreviewScheduleInput { schedule_expression: form.get("schedule").trim(), duration: form.some("window") }
+        )?;
+    }
+    let replicas: Vec<_> = form.all("replica").map(|region| input!(ReplicaRegionInput { region: region })).collect();
+    ask!(
+        visit,
+        CreateSecretInput {
+            name: name.as_str(),
+            client_request_token: form.get("token"),
+            description: form.some("description"),
+            kms_key_id: key(visit, &name).await?,
+            secret_string: value,
+            tags: tags(form.get("tags")),
+            add_replica_regions: Some(replicas).filter(|replicas| !replicas.is_empty()),
+        }
+    )?;
+
+    let url = visit.secret_url(&name);
+    let lacking = |error: &ApiError, what: &str, tab: &str| {
+        let title = format!("The secret was stored without its {what}");
+        Ok(visit.notice(status_of(error), &title, &error.message, ("Try again", &format!("{url}&tab={tab}"))))
+    };
+    if let Some(policy) = policy
+        && let Err(error) = ask!(
+            visit,
+            PutResourcePolicyInput { secret_id: name.as_str(), resource_policy: policy, block_public_policy: true }
+        )
+    {
+        return lacking(&error, if form.has("rotates") { "policy and its rotation" } else { "policy" }, "access");
+    }
+    if form.has("rotates")
+        && let Err(error) = rotation::configure(visit, &name, format!("{}-rotation", form.get("token"))).await
+    {
+        return lacking(&error, "rotation", "rotation");
+    }
+    // The Access tab shows the warnings.
+    let has_warnings = !policy_warnings(form.get("policy"), PolicyKind::Resource).is_empty();
+    Ok(go(&if has_warnings { format!("{url}&tab=access") } else { url }, "stored"))
+}
+
+/// Refuses a policy that PutResourcePolicy would refuse, if the visitor may have it checked.
+async fn must_pass(visit: &Visit<'_>, policy: &str) -> Result<(), ApiError> {
+    match ask!(visit, ValidateResourcePolicyInput { resource_policy: policy }) {
+        Ok(checked) if !checked["PolicyValidationPassed"].is_there() => {
+            let findings = checked["ValidationErrors"].list().iter().map(|finding| finding["ErrorMessage"].text());
+            Err(ApiError::new(ErrorCode::MalformedPolicyDocument, findings.collect::<Vec<_>>().join(" ")))
+        }
+        Err(error) if error.code != ErrorCode::AccessDenied => Err(error),
+        _ => Ok(()),
+    }
+}
+
+/// The key that the form names. A new one is made only for a name that is free.
+async fn key(visit: &Visit<'_>, name: &str) -> Result<Option<String>, ApiError> {
+    if visit.form.get("kms") != "new" {
+        return Ok(visit.form.some("kms"));
+    }
+    let alias = keys::alias(&visit.form.some("alias").ok_or_else(|| refused("Give the new key an alias."))?)?;
+    // CreateSecret tells a second click on "Store" from a name that is taken.
+    if ask!(visit, DescribeSecretInput { secret_id: name }).is_err() {
+        keys::create(visit, &alias, None).await?;
+    } else if ask!(visit, DescribeKeyInput { key_id: alias.as_str() }).is_err() {
+        return Err(ApiError::new(ErrorCode::ResourceExists, TAKEN));
+    }
+    Ok(Some(alias))
+}
+
+/// The value in the form that was chosen.
+fn value(form: &Fields) -> Result<Plaintext, ApiError> {
+    let text = match (form.get("type"), form.get("form")) {
+        ("database", _) => credentials(form)?,
+        (_, "plain") if form.has("plaintext") => form.lines("plaintext"),
+        (_, "plain") => return Err(refused("Enter the value of the secret.")),
+        _ => key_value_editor::object(form, "")?,
+    };
+    Ok(Plaintext::copy_from(text.as_bytes()))
+}
+
+/// The credentials of a database, in AWS's JSON.
+fn credentials(form: &Fields) -> Result<Part, ApiError> {
+    if !["host", "username", "password"].iter().all(|key| form.has(key)) {
+        return Err(refused("Credentials for a database need a user name, a password and a server address."));
+    }
+    let port =
+        form.some("port").map(|port| port.parse::<u16>().map_err(|_| refused("A port is a number up to 65535.")));
+    let port = port.transpose()?.map(|port| ("port", port.to_string().into()));
+    let texts =
+        ["engine", "host", "dbname", "username"].into_iter().filter_map(|key| Some((key, form.some(key)?.into())));
+    let members: Vec<_> = texts.chain([("password", form.lines("password"))]).chain(port).collect();
+    // The port is a number.
+    Ok(difference::object(r#"{"port":0}"#, &members))
+}
+
+/// Tags from lines of the form `KEY=VALUE`.
+fn tags(lines: &str) -> Option<Vec<TagInput>> {
+    let tag = |line: &str| {
+        let (key, value) = line.split_once('=').unwrap_or((line, ""));
+        input!(TagInput { key: key.trim(), value: value.trim() })
+    };
+    Some(lines.lines().filter(|line| !line.trim().is_empty()).map(tag).collect::<Vec<_>>())
+        .filter(|tags| !tags.is_empty())
+}
+
+/// The answer to a name while it is typed.
+#[derive(Template)]
+#[template(path = "name_check.html")]
+struct NameCheck {
+    text: String,
+    /// The page of the secret that has the name.
+    taken_by: Option<String>,
+}
+
+pub(super) async fn check_name(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let name = visit.name().trim();
+    let (text, is_taken) = match SecretName::parse(name) {
+        Err(_) if name.is_empty() => (String::new(), false),
+        Err(error) => (error.to_string(), false),
+        Ok(_) => match ask!(visit, DescribeSecretInput { secret_id: name }) {
+            Ok(found) if found["Secret"]["DeletedDate"].is_there() => {
+                ("A secret with this name is pending deletion.".to_owned(), true)
+            }
+            Ok(_) => (TAKEN.to_owned(), true),
+            Err(error) if is_signed_out(&error) => return Err(error),
+            Err(error) if error.code == ErrorCode::ResourceNotFound => ("The name is available.".to_owned(), false),
+            Err(_) => (String::new(), false),
+        },
+    };
+    Ok(shown(StatusCode::OK, &NameCheck { text, taken_by: is_taken.then(|| visit.secret_url(name)) }))
+}

@@ -1,0 +1,105 @@
+//! "Let a program read a secret": a user or a role, the least policy, a key and the code, in one form.
+
+use api::identity::{
+    CreateAccessKeyInput, CreateUserInput, GetUserInput, ListUsersInput, PutRolePolicyInput, PutUserPolicyInput,
+};
+use api::keys::DescribeKeyInput;
+use api::secrets::DescribeSecretInput;
+use askama::Template;
+use axum::response::Response;
+use serde_json::json;
+use sha2::{Digest, Sha256};
+use types::{ApiError, ErrorCode};
+
+use super::identities::person_url;
+use crate::request::{Visit, after, ask, ask_for_part, go, refused};
+use crate::response_tree::Doc;
+
+const SECRETS: usize = 10;
+
+#[derive(Template)]
+#[template(path = "grant.html")]
+struct Page<'a> {
+    visit: &'a Visit<'a>,
+    users: Doc,
+    /// The policy that would be given, once it was asked for.
+    policy: Option<String>,
+}
+
+/// An access key, which is shown this once.
+#[derive(Template)]
+#[template(path = "new_key.html")]
+struct NewKey<'a> {
+    visit: &'a Visit<'a>,
+    id: &'a str,
+    secret: &'a str,
+    /// The secret that the sample code reads.
+    sample: Option<&'a str>,
+    back: &'a str,
+}
+
+/// Shows the access key in the answer of CreateAccessKey or CreateAccount.
+pub(super) fn new_key(visit: &Visit<'_>, made: &Doc, sample: Option<&str>, back: &str) -> Result<Response, ApiError> {
+    let id = if made["AccessKey"].is_there() { &made["AccessKey"] } else { made }["AccessKeyId"].text();
+    visit.show(&NewKey { visit, id, secret: made["SecretAccessKey"].text(), sample, back })
+}
+
+pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    visit.show(&Page { visit, users: ask_for_part!(visit, ListUsersInput { max_items: 200 })?, policy: None })
+}
+
+pub(super) async fn act(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let (form, name) = (&visit.form, visit.form.get("who").trim());
+    let secrets: Vec<&str> = form.get("secrets").split_whitespace().collect();
+    if !(1..=SECRETS).contains(&secrets.len()) {
+        return Err(refused(format!("Name 1 to {SECRETS} secrets.")));
+    }
+    let policy = least_policy(visit, &secrets).await?;
+    if visit.action() != "grant" {
+        return visit.show(&Page { visit, users: Doc::Absent, policy: Some(policy) });
+    }
+    // Another grant has another name, and so replaces none.
+    let policy_name = format!("read-secrets-{}", hex::encode(&Sha256::digest(&policy)[..4]));
+    if form.get("kind") == "role" {
+        ask!(visit, PutRolePolicyInput { role_name: name, policy_name: policy_name, policy_document: policy })?;
+        return Ok(go(&person_url("role", name), "saved"));
+    }
+    let is_new =
+        ask!(visit, GetUserInput { user_name: name }).is_err_and(|error| error.code == ErrorCode::NoSuchEntity);
+    if is_new {
+        ask!(visit, CreateUserInput { user_name: name })?;
+    }
+    let allowed =
+        ask!(visit, PutUserPolicyInput { user_name: name, policy_name: policy_name, policy_document: policy });
+    allowed.map_err(|error| if is_new { after("The user was created without the policy", &error) } else { error })?;
+    if !form.has("key") {
+        return Ok(go(&person_url("user", name), "saved"));
+    }
+    let made = ask!(visit, CreateAccessKeyInput { user_name: name });
+    let made = made.map_err(|error| after("The user has read access now, but no key was created", &error))?;
+    new_key(visit, &made, secrets.first().copied(), &person_url("user", name))
+}
+
+/// The policy that allows reading these secrets, and using their keys for nothing else.
+async fn least_policy(visit: &Visit<'_>, names: &[&str]) -> Result<String, ApiError> {
+    let (mut secrets, mut keys) = (Vec::new(), Vec::new());
+    for name in names {
+        let found = ask!(visit, DescribeSecretInput { secret_id: *name });
+        let found = found.map_err(|error| ApiError::new(error.code, format!("{name}: {}", error.message)))?;
+        secrets.push(found["Secret"]["ARN"].to_string());
+        if found["Secret"]["KmsKeyId"].is_there() {
+            keys.push(
+                ask!(visit, DescribeKeyInput { key_id: found["Secret"]["KmsKeyId"].text() })?["KeyMetadata"]["Arn"]
+                    .to_string(),
+            );
+        }
+    }
+    keys.sort();
+    keys.dedup();
+    let read = json!({ "Effect": "Allow", "Action": ["secretsmanager:GetSecretValue", "secretsmanager:DescribeSecret"], "Resource": secrets });
+    let via = json!({ "StringEquals": { "kms:ViaService": format!("secretsmanager.{}.amazonaws.com", visit.region) } });
+    let decrypt = (!keys.is_empty())
+        .then(|| json!({ "Effect": "Allow", "Action": "kms:Decrypt", "Resource": keys, "Condition": via }));
+    let statements: Vec<_> = [read].into_iter().chain(decrypt).collect();
+    Ok(format!("{:#}", json!({ "Version": "2012-10-17", "Statement": statements })))
+}

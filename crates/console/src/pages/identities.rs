@@ -1,0 +1,97 @@
+//! The lists of users, roles, groups, policies and client certificates.
+
+use api::identity::{
+    CreateGroupInput, CreatePolicyInput, CreateRoleInput, CreateUserInput, ListCertificateBindingsInput,
+    ListGroupsInput, ListPoliciesInput, ListRolesInput, ListUsersInput,
+};
+use askama::Template;
+use axum::response::Response;
+use types::ApiError;
+
+use crate::form::query;
+use crate::request::{Visit, ask, ask_for_part, go, unknown_action};
+use crate::response_tree::Doc;
+
+const PAGE: i64 = 100;
+/// The tabs: their kinds, their labels, and the members of an answer that have the list and a name.
+const TABS: [Tab; 5] = [
+    Tab { kind: "user", label: "Users", list: "Users", name: "UserName", command: "list-users" },
+    Tab { kind: "role", label: "Roles", list: "Roles", name: "RoleName", command: "list-roles" },
+    Tab { kind: "group", label: "Groups", list: "Groups", name: "GroupName", command: "list-groups" },
+    Tab { kind: "policy", label: "Policies", list: "Policies", name: "PolicyName", command: "list-policies" },
+    Tab {
+        kind: "certificate",
+        label: "Certificates",
+        list: "Bindings",
+        name: "CertificateUri",
+        command: "list-certificate-bindings",
+    },
+];
+
+#[derive(Clone, Copy)]
+struct Tab {
+    kind: &'static str,
+    label: &'static str,
+    list: &'static str,
+    name: &'static str,
+    /// The subcommand of `conclave iam` that lists them.
+    command: &'static str,
+}
+
+#[derive(Template)]
+#[template(path = "people.html")]
+struct Page<'a> {
+    visit: &'a Visit<'a>,
+    tabs: [Tab; 5],
+    tab: Tab,
+    listed: Doc,
+}
+
+impl Page<'_> {
+    /// The document in the form for a new role or policy.
+    fn document(&self) -> String {
+        let statement = match self.tab.kind {
+            _ if self.visit.is_post() => return self.visit.form.get("document").to_owned(),
+            "role" => {
+                format!(r#""Principal": {{"AWS": "{}"}}, "Action": "sts:AssumeRole""#, self.visit.visitor.account)
+            }
+            _ => r#""Action": "secretsmanager:ListSecrets", "Resource": "*""#.to_owned(),
+        };
+        format!(
+            "{{\n  \"Version\": \"2012-10-17\",\n  \"Statement\": [\n    {{\"Effect\": \"Allow\", {statement}}}\n  ]\n}}"
+        )
+    }
+}
+
+/// The address of the page of a user, a role, a group or a policy.
+pub(super) fn person_url(kind: &str, name: &str) -> String {
+    format!("/person?{}", query([("kind", kind), ("name", name)]))
+}
+
+pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let (tab, after) = (
+        TABS.into_iter().find(|tab| tab.kind == visit.query.get("kind")).unwrap_or(TABS[0]),
+        visit.query.some("after"),
+    );
+    let listed = match tab.kind {
+        "user" => ask_for_part!(visit, ListUsersInput { marker: after, max_items: PAGE }),
+        "role" => ask_for_part!(visit, ListRolesInput { marker: after, max_items: PAGE }),
+        "group" => ask_for_part!(visit, ListGroupsInput { marker: after, max_items: PAGE }),
+        "policy" => ask_for_part!(visit, ListPoliciesInput { marker: after, max_items: PAGE }),
+        _ => ask_for_part!(visit, ListCertificateBindingsInput { marker: after, max_items: PAGE }),
+    }?;
+    visit.show(&Page { visit, tabs: TABS, tab, listed })
+}
+
+pub(super) async fn act(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let (name, document) = (visit.form.get("name").trim(), visit.form.lines("document"));
+    let made = match visit.action() {
+        "user" => ask!(visit, CreateUserInput { user_name: name }),
+        "role" => ask!(visit, CreateRoleInput { role_name: name, assume_role_policy_document: document.as_str() }),
+        "group" => ask!(visit, CreateGroupInput { group_name: name }),
+        "policy" => ask!(visit, CreatePolicyInput { policy_name: name, policy_document: document.as_str() }),
+        _ => Err(unknown_action()),
+    }?;
+    let arn = Some(made["Policy"]["Arn"].text()).filter(|arn| !arn.is_empty());
+    Ok(go(&person_url(visit.action(), arn.unwrap_or(name)), "made"))
+}

@@ -1,0 +1,279 @@
+//! The page of a user, a role or a group.
+
+use api::identity as iam;
+use api::login_profiles::{
+    CreateLoginProfileInput, DeleteLoginProfileInput, GetLoginProfileInput, UpdateLoginProfileInput,
+};
+use api::mfa_devices::{
+    CreateVirtualMFADeviceInput, DeactivateMFADeviceInput, DeleteVirtualMFADeviceInput, EnableMFADeviceInput,
+    ListMFADevicesInput,
+};
+use api::sessions::{RevokeRoleSessionsInput, RevokeUserSessionsInput};
+use askama::Template;
+use axum::response::Response;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use types::{ApiError, ErrorCode};
+
+use super::grant_access::new_key;
+use super::identities::person_url;
+use super::managed_policy;
+use crate::request::{Visit, after, as_part, ask, ask_for_part, go, refused, unknown_action};
+use crate::response_tree::Doc;
+
+/// Asks for the operation of a user, a role or a group, whichever the page is of.
+macro_rules! ask_by_kind {
+    ($visit:expr, $user:ident | $role:ident | $group:ident { $($members:tt)* }) => {
+        match $visit.query.get("kind") {
+            "user" => ask!($visit, iam::$user { user_name: $visit.name(), $($members)* }),
+            "role" => ask!($visit, iam::$role { role_name: $visit.name(), $($members)* }),
+            _ => ask!($visit, iam::$group { group_name: $visit.name(), $($members)* }),
+        }
+    };
+}
+
+#[derive(Template)]
+#[template(path = "person.html")]
+struct Page<'a> {
+    visit: &'a Visit<'a>,
+    kind: &'a str,
+    /// The user, the role or the group.
+    own: Doc,
+    members: Doc,
+    attached: Doc,
+    inline_names: Doc,
+    /// Inline policies by name.
+    inline: Vec<(String, Doc)>,
+    of_user: OfUser,
+}
+
+#[derive(Default)]
+struct OfUser {
+    groups: Doc,
+    listed_keys: Doc,
+    /// Each access key with its last use.
+    keys: Vec<(Doc, Doc)>,
+    password: Doc,
+    devices: Doc,
+}
+
+#[derive(Template)]
+#[template(path = "mfa.html")]
+struct MfaPage<'a> {
+    visit: &'a Visit<'a>,
+    serial: &'a str,
+    /// The seed, and its QR code in base 64; absent when the codes are asked for again.
+    seed: Option<(&'a str, String)>,
+}
+
+pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let kind = visit.query.get("kind");
+    match kind {
+        "policy" => return managed_policy::show(visit).await,
+        "user" if visit.action() == "enable-mfa" => {
+            return visit.show(&MfaPage { visit, serial: visit.form.get("serial"), seed: None });
+        }
+        "user" | "role" | "group" => {}
+        _ => return Err(ApiError::new(ErrorCode::NotFound, "The console has no such page.")),
+    }
+    let found = ask_by_kind!(visit, GetUserInput | GetRoleInput | GetGroupInput {})?;
+    let attached = as_part(ask_by_kind!(
+        visit,
+        ListAttachedUserPoliciesInput | ListAttachedRolePoliciesInput | ListAttachedGroupPoliciesInput {}
+    ))?;
+    let names =
+        as_part(ask_by_kind!(visit, ListUserPoliciesInput | ListRolePoliciesInput | ListGroupPoliciesInput {}))?;
+    let mut inline = Vec::new();
+    for policy in names["PolicyNames"].list().iter().map(Doc::text) {
+        let got = as_part(ask_by_kind!(
+            visit,
+            GetUserPolicyInput | GetRolePolicyInput | GetGroupPolicyInput { policy_name: policy }
+        ))?;
+        inline.push((policy.to_owned(), got));
+    }
+    let of_user = if kind == "user" { of_user(visit).await? } else { OfUser::default() };
+    visit.show(&Page {
+        visit,
+        kind,
+        own: found[kind].clone(),
+        members: found["Users"].clone(),
+        attached,
+        inline_names: names,
+        inline,
+        of_user,
+    })
+}
+
+async fn of_user(visit: &Visit<'_>) -> Result<OfUser, ApiError> {
+    let (name, mut keys) = (visit.name(), Vec::new());
+    let listed_keys = ask_for_part!(visit, iam::ListAccessKeysInput { user_name: name })?;
+    for key in listed_keys["AccessKeyMetadata"].list() {
+        keys.push((
+            key.clone(),
+            ask_for_part!(visit, iam::GetAccessKeyLastUsedInput { access_key_id: key["AccessKeyId"].text() })?,
+        ));
+    }
+    let password = ask!(visit, GetLoginProfileInput { user_name: name });
+    Ok(OfUser {
+        groups: ask_for_part!(visit, iam::ListGroupsForUserInput { user_name: name })?,
+        listed_keys,
+        keys,
+        password: as_part(
+            password.or_else(|error| if error.code == ErrorCode::NoSuchEntity { Ok(Doc::Absent) } else { Err(error) }),
+        )?,
+        devices: ask_for_part!(visit, ListMFADevicesInput { user_name: name })?,
+    })
+}
+
+pub(super) async fn act(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let (form, name, document) = (&visit.form, visit.name(), visit.form.lines("policy"));
+    let (policy, document) = (form.get("policy_name").trim(), document.as_str());
+    match visit.action() {
+        "attach" => {
+            let arn = policy_arn(visit, policy).await;
+            ask_by_kind!(
+                visit,
+                AttachUserPolicyInput | AttachRolePolicyInput | AttachGroupPolicyInput { policy_arn: arn }
+            )
+        }
+        "detach" => ask_by_kind!(
+            visit,
+            DetachUserPolicyInput | DetachRolePolicyInput | DetachGroupPolicyInput { policy_arn: policy }
+        ),
+        "put" | "add" => {
+            match ask_by_kind!(
+                visit,
+                GetUserPolicyInput | GetRolePolicyInput | GetGroupPolicyInput { policy_name: policy }
+            ) {
+                Ok(_) if visit.action() == "add" => return Err(refused("A policy with this name already exists.")),
+                Ok(stored) => visit.must_be_based_on(&stored["PolicyDocument"])?,
+                Err(_) if visit.action() == "add" => {}
+                Err(error) => return Err(error),
+            }
+            ask_by_kind!(
+                visit,
+                PutUserPolicyInput
+                    | PutRolePolicyInput
+                    | PutGroupPolicyInput { policy_name: policy, policy_document: document }
+            )
+        }
+        "drop" => ask_by_kind!(
+            visit,
+            DeleteUserPolicyInput | DeleteRolePolicyInput | DeleteGroupPolicyInput { policy_name: policy }
+        ),
+        "trust" => {
+            let stored = ask!(visit, iam::GetRoleInput { role_name: name })?;
+            visit.must_be_based_on(&stored["Role"]["AssumeRolePolicyDocument"])?;
+            ask!(visit, iam::UpdateAssumeRolePolicyInput { role_name: name, policy_document: document })
+        }
+        "version" => managed_policy::save(visit, document).await,
+        "join" => ask!(
+            visit,
+            iam::AddUserToGroupInput { user_name: form.get("user").trim(), group_name: form.get("group").trim() }
+        ),
+        "leave" => {
+            ask!(visit, iam::RemoveUserFromGroupInput { user_name: form.get("user"), group_name: form.get("group") })
+        }
+        "revoke" if visit.query.get("kind") == "role" => ask!(visit, RevokeRoleSessionsInput { role_name: name }),
+        "revoke" => ask!(visit, RevokeUserSessionsInput { user_name: name }),
+        "delete" => return delete(visit).await,
+        _ => return act_on_credentials(visit).await,
+    }?;
+    Ok(visit.back("saved"))
+}
+
+/// The ARN of a policy that may be named by its name alone: one of the account, or else a built-in one.
+async fn policy_arn(visit: &Visit<'_>, given: &str) -> String {
+    let built_in = format!("arn:aws:iam::aws:policy/{given}");
+    let own = format!("arn:aws:iam::{}:policy/{given}", visit.visitor.account);
+    let is_missing = |error: ApiError| error.code == ErrorCode::NoSuchEntity;
+    match given.starts_with("arn:") {
+        true => given.to_owned(),
+        false if ask!(visit, iam::GetPolicyInput { policy_arn: own.as_str() }).is_err_and(is_missing) => built_in,
+        false => own,
+    }
+}
+
+async fn delete(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    if visit.form.get("confirm").trim() != "delete" {
+        return Err(refused("Type “delete” to confirm. Nothing was deleted."));
+    }
+    match visit.query.get("kind") {
+        "policy" => managed_policy::delete(visit).await,
+        _ => ask_by_kind!(visit, DeleteUserInput | DeleteRoleInput | DeleteGroupInput {}),
+    }?;
+    Ok(go(&format!("/people{}", visit.query.with("name", "")), "deleted"))
+}
+
+async fn act_on_credentials(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let (form, name) = (&visit.form, visit.name());
+    let (key, serial, must_change) = (form.get("key"), form.get("serial"), form.has("must_change"));
+    match visit.action() {
+        "new-key" => {
+            return new_key(
+                visit,
+                &ask!(visit, iam::CreateAccessKeyInput { user_name: name })?,
+                None,
+                &person_url("user", name),
+            );
+        }
+        "Active" | "Inactive" => {
+            ask!(visit, iam::UpdateAccessKeyInput { user_name: name, access_key_id: key, status: visit.action() })
+        }
+        "delete-key" => ask!(visit, iam::DeleteAccessKeyInput { user_name: name, access_key_id: key }),
+        "first-password" => ask!(
+            visit,
+            CreateLoginProfileInput {
+                user_name: name,
+                password: form.secret("password"),
+                password_reset_required: must_change
+            }
+        ),
+        "password" => ask!(
+            visit,
+            UpdateLoginProfileInput {
+                user_name: name,
+                password: form.secret("password"),
+                password_reset_required: must_change
+            }
+        ),
+        "no-password" => ask!(visit, DeleteLoginProfileInput { user_name: name }),
+        "new-mfa" => {
+            let made = new_device(visit).await?;
+            let seed =
+                (made["Base32StringSeed"].text(), STANDARD.encode(made["QRCodePNG"].bytes().unwrap_or_default()));
+            return visit.show(&MfaPage { visit, serial: made["SerialNumber"].text(), seed: Some(seed) });
+        }
+        "enable-mfa" => ask!(
+            visit,
+            EnableMFADeviceInput {
+                user_name: name,
+                serial_number: serial,
+                authentication_code1: form.secret("first"),
+                authentication_code2: form.secret("second"),
+            }
+        ),
+        "remove-mfa" => {
+            ask!(visit, DeactivateMFADeviceInput { user_name: name, serial_number: serial })?;
+            let deleted = ask!(visit, DeleteVirtualMFADeviceInput { serial_number: serial });
+            deleted.map_err(|error| after("The device was deactivated, but not deleted", &error))
+        }
+        _ => Err(unknown_action()),
+    }?;
+    Ok(visit.back("saved"))
+}
+
+/// Makes an MFA device. Its name begins with the user's, since the names of an account's devices have to differ.
+async fn new_device(visit: &Visit<'_>) -> Result<Doc, ApiError> {
+    let name = format!("{}-{}", visit.name(), visit.form.get("device").trim());
+    let create = async || ask!(visit, CreateVirtualMFADeviceInput { virtual_mfa_device_name: name.as_str() });
+    match create().await {
+        // A device whose codes were never entered is replaced. One that is in use cannot be deleted.
+        Err(error) if error.code == ErrorCode::EntityAlreadyExists => {
+            let serial = format!("arn:aws:iam::{}:mfa/{name}", visit.visitor.account);
+            ask!(visit, DeleteVirtualMFADeviceInput { serial_number: serial }).map_err(|_| error)?;
+            create().await
+        }
+        made => made,
+    }
+}

@@ -1,0 +1,102 @@
+//! The principals that can use a secret, and the editor of its policy.
+
+use std::collections::BTreeMap;
+
+use api::console::ListAllowedPrincipalsInput;
+use api::secrets::{
+    DeleteResourcePolicyInput, GetResourcePolicyInput, PutResourcePolicyInput, ValidateResourcePolicyInput,
+};
+use askama::Template;
+use axum::response::Response;
+use types::ApiError;
+
+use super::secret::Head;
+use crate::request::{Visit, ask, ask_for_part, unknown_action};
+use crate::response_tree::Doc;
+
+const ACTIONS: [&str; 6] =
+    ["GetSecretValue", "DescribeSecret", "PutSecretValue", "RotateSecret", "PutResourcePolicy", "DeleteSecret"];
+
+#[derive(Template)]
+#[template(path = "secret_access.html")]
+struct Page<'a> {
+    visit: &'a Visit<'a>,
+    head: Head,
+    action: &'static str,
+    allowed: Doc,
+    stored: Doc,
+    /// The result of "Validate".
+    trial: Option<Trial>,
+}
+
+struct Trial {
+    lint: Doc,
+    /// Principals whose access changes, each with the words for that; or the reason why they are not known.
+    changes: Result<Vec<(String, &'static str)>, String>,
+}
+
+impl Page<'_> {
+    const fn actions() -> [&'static str; 6] {
+        ACTIONS
+    }
+}
+
+async fn allowed(visit: &Visit<'_>, action: &str, draft: Option<String>) -> Result<Doc, ApiError> {
+    let action = format!("secretsmanager:{action}");
+    ask_for_part!(
+        visit,
+        ListAllowedPrincipalsInput { secret_id: visit.name(), action_name: action, resource_policy: draft }
+    )
+}
+
+pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let action = ACTIONS.into_iter().find(|action| *action == visit.query.get("action")).unwrap_or(ACTIONS[0]);
+    let (head, allowed) = (Head::of(visit, "access").await?, allowed(visit, action, None).await?);
+    let stored = ask_for_part!(visit, GetResourcePolicyInput { secret_id: visit.name() })?;
+    let trial = if visit.action() == "check" { Some(try_draft(visit, action, &allowed).await?) } else { None };
+    visit.show(&Page { visit, head, action, allowed, stored, trial })
+}
+
+async fn try_draft(visit: &Visit<'_>, action: &str, now: &Doc) -> Result<Trial, ApiError> {
+    let draft = visit.form.lines("policy").trim_end().to_owned();
+    let lint = match draft.is_empty() {
+        true => Doc::Absent,
+        false => ask_for_part!(
+            visit,
+            ValidateResourcePolicyInput { secret_id: visit.name(), resource_policy: draft.as_str() }
+        )?,
+    };
+    let then = allowed(visit, action, Some(draft)).await?;
+    let changes = now.refusal().or(then.refusal()).map_or_else(|| Ok(changes(now, &then)), |why| Err(why.to_owned()));
+    Ok(Trial { lint, changes })
+}
+
+fn changes(now: &Doc, then: &Doc) -> Vec<(String, &'static str)> {
+    fn conditions(allowed: &Doc) -> BTreeMap<&str, String> {
+        allowed["Principals"].list().iter().map(|one| (one["Arn"].text(), one["Conditions"].to_string())).collect()
+    }
+    let (now, then) = (conditions(now), conditions(then));
+    let losing = now.keys().filter(|arn| !then.contains_key(*arn)).map(|arn| (*arn, "loses access"));
+    let others = then.iter().filter_map(|(arn, conditions)| match now.get(arn) {
+        None => Some((*arn, "gains access")),
+        Some(before) => (before != conditions).then_some((*arn, "has access on other conditions")),
+    });
+    losing.chain(others).map(|(arn, words)| (arn.to_owned(), words)).collect()
+}
+
+pub(super) async fn act(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    match visit.action() {
+        "check" => return show(visit).await,
+        "save" => {}
+        _ => return Err(unknown_action()),
+    }
+    visit.must_be_based_on(&ask!(visit, GetResourcePolicyInput { secret_id: visit.name() })?["ResourcePolicy"])?;
+    match visit.form.lines("policy").trim_end() {
+        "" => ask!(visit, DeleteResourcePolicyInput { secret_id: visit.name() }),
+        policy => ask!(
+            visit,
+            PutResourcePolicyInput { secret_id: visit.name(), resource_policy: policy, block_public_policy: true }
+        ),
+    }?;
+    Ok(visit.back("saved"))
+}

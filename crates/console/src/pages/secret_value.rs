@@ -1,0 +1,271 @@
+//! The value of a secret: shown, copied, edited, compared and rolled back. Each of these is a POST.
+//!
+//! An edit names the version that it began with, and is stored only on that one.
+
+use api::console::DescribeSecretHistoryInput;
+use api::secrets::{GetSecretValueInput, PutSecretValueInput, UpdateSecretVersionStageInput};
+use askama::Template;
+use axum::response::{IntoResponse, Response};
+use difference::{Change, Part};
+use http::StatusCode;
+use http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
+use types::{ApiError, ErrorCode, Plaintext, limits};
+
+use super::secret::Head;
+use crate::form::Fields;
+use crate::key_value_editor;
+use crate::layout::shown;
+use crate::request::{Visit, ask, new_token, refused, unknown_action};
+use crate::response_tree::Doc;
+
+const CURRENT: &str = "AWSCURRENT";
+
+/// A version's value.
+struct Value {
+    version: String,
+    /// The text, or hexadecimal digits.
+    text: Part,
+    is_binary: bool,
+}
+
+impl Value {
+    /// The value of a version, or the current one.
+    async fn of(visit: &Visit<'_>, version: Option<String>) -> Result<Self, ApiError> {
+        let got = ask!(visit, GetSecretValueInput { secret_id: visit.name(), version_id: version })?;
+        let bytes = got["SecretBinary"].bytes();
+        let text = bytes.map_or_else(|| got["SecretString"].to_string(), hex::encode).into();
+        Ok(Self { version: got["VersionId"].to_string(), text, is_binary: bytes.is_some() })
+    }
+
+    fn members(&self) -> Vec<(String, Part)> {
+        difference::members(&self.text).unwrap_or_default()
+    }
+}
+
+#[derive(Template)]
+#[template(path = "secret_value.html")]
+struct Page<'a> {
+    visit: &'a Visit<'a>,
+    head: Head,
+    /// The version that is shown; empty while none is.
+    version: &'a str,
+    /// The keys, each with its value if that is shown.
+    rows: Vec<(String, Option<Part>)>,
+    /// The whole value, if it is shown.
+    whole: Option<&'a Value>,
+}
+
+impl Page<'_> {
+    fn reveals(&self) -> bool {
+        self.whole.is_some() || self.rows.iter().any(|(_, value)| value.is_some())
+    }
+}
+
+#[derive(Template)]
+#[template(path = "secret_edit.html")]
+struct Editor<'a> {
+    visit: &'a Visit<'a>,
+    head: Head,
+    /// The version that the edit began with; empty for a secret without a value.
+    base: &'a str,
+    text: &'a str,
+    token: String,
+    /// The rows of the text, if it is edited in rows.
+    rows: Option<Vec<(String, Part)>>,
+    /// The changes that "Save" makes; `None` before they are asked for.
+    changes: Option<Vec<Change>>,
+    is_json_no_more: bool,
+    /// The value that somebody else has stored meanwhile, and that version.
+    conflict: Option<(&'a str, &'a Doc)>,
+}
+
+#[derive(Template)]
+#[template(path = "secret_compare.html")]
+struct Comparison<'a> {
+    visit: &'a Visit<'a>,
+    head: Head,
+    numbers: [u64; 2],
+    changes: Vec<Change>,
+    reveals: bool,
+}
+
+/// The current version in a history.
+pub(super) fn current(history: &Doc) -> Option<&Doc> {
+    history["Versions"].list().iter().find(|version| version["VersionStages"].has(CURRENT))
+}
+
+pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let head = Head::of(visit, "value").await?;
+    // An edit that was refused must not be lost.
+    if visit.form.has("token") {
+        let typed = key_value_editor::typed(&visit.form).into_iter().map(|(key, text)| (key.to_owned(), text));
+        let editor = Editor::of(visit, head, visit.form.get("base"), visit.form.get("text"));
+        return visit.show(&Editor { rows: visit.form.has("in_rows").then(|| typed.collect()), ..editor });
+    }
+    visit.show(&Page { visit, head, version: "", rows: Vec::new(), whole: None })
+}
+
+pub(super) async fn act(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    match visit.action() {
+        "show" | "keys" => reveal(visit).await,
+        "copy" => {
+            let value = Value::of(visit, visit.form.some("version")).await?;
+            let member = visit
+                .form
+                .some("member")
+                .map(|place| place.parse().ok().and_then(|place| value.members().into_iter().nth(place)));
+            let text =
+                member.map_or(Some(value.text), |member| member.map(|(_, part)| part)).ok_or_else(unknown_action)?;
+            Ok(text.to_string().into_response())
+        }
+        "download" => {
+            let got =
+                ask!(visit, GetSecretValueInput { secret_id: visit.name(), version_id: visit.form.some("version") })?;
+            let bytes = got["SecretBinary"].bytes().unwrap_or(got["SecretString"].text().as_bytes()).to_vec();
+            Ok((
+                [(CONTENT_TYPE, "application/octet-stream"), (CONTENT_DISPOSITION, "attachment; filename=secret.bin")],
+                bytes,
+            )
+                .into_response())
+        }
+        "edit" => edit(visit).await,
+        "as-text" | "as-rows" => switch_form(visit).await,
+        "review" | "save" => save(visit).await,
+        "compare" | "reveal-comparison" => compare(visit).await,
+        "roll-back" => roll_back(visit).await,
+        _ => Err(unknown_action()),
+    }
+}
+
+async fn reveal(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let (value, member) =
+        (Value::of(visit, visit.form.some("version")).await?, visit.form.get("member").parse::<usize>().ok());
+    let shows_all = visit.action() == "show" && member.is_none();
+    let row = |(place, (key, part))| (key, (shows_all || member == Some(place)).then_some(part));
+    let rows: Vec<_> = value.members().into_iter().enumerate().map(row).collect();
+    let head = Head::of(visit, "value").await?;
+    visit.show(&Page { visit, head, version: &value.version, rows, whole: shows_all.then_some(&value) })
+}
+
+impl<'a> Editor<'a> {
+    fn of(visit: &'a Visit<'a>, head: Head, base: &'a str, text: &'a str) -> Self {
+        Self {
+            visit,
+            head,
+            base,
+            text,
+            token: new_token(),
+            rows: None,
+            changes: None,
+            is_json_no_more: false,
+            conflict: None,
+        }
+    }
+}
+
+/// The current value as a text; an empty one if the secret has none yet.
+async fn editable(visit: &Visit<'_>) -> Result<Value, ApiError> {
+    match Value::of(visit, None).await {
+        Ok(value) if value.is_binary => {
+            Err(refused("The value is binary. Store another one with `conclave secret put --binary`."))
+        }
+        Err(error) if error.code == ErrorCode::ResourceNotFound => {
+            Ok(Value { version: String::new(), text: Part::default(), is_binary: false })
+        }
+        result => result,
+    }
+}
+
+async fn edit(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let value = editable(visit).await?;
+    let editor = Editor::of(visit, Head::of(visit, "value").await?, &value.version, &value.text);
+    visit.show(&Editor { rows: key_value_editor::of(&value.text), ..editor })
+}
+
+/// The value in the editor's form. Browsers send each line end as CR LF; only a value that has CR LF keeps it.
+fn typed(form: &Fields, keeps_line_ends: bool) -> Result<Part, ApiError> {
+    let text = if keeps_line_ends { Part::new(form.get("text").to_owned()) } else { form.lines("text") };
+    let text = if form.has("in_rows") { key_value_editor::object(form, &text)? } else { text };
+    // A form can be several times larger than a value. Text that cannot be saved is not compared either.
+    if text.len() > limits::SECRET_VALUE_BYTES {
+        let (length, limit) = (text.len(), limits::SECRET_VALUE_BYTES);
+        return Err(refused(format!("The value has {length} bytes, and the limit is {limit}. Shorten it.")));
+    }
+    Ok(text)
+}
+
+/// Shows the edit in rows or as a text.
+async fn switch_form(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let text = typed(&visit.form, false)?;
+    let no_rows = || refused("Only a JSON object with unique keys can be edited as key/value pairs.");
+    let rows = (visit.action() == "as-rows").then(|| key_value_editor::of(&text).ok_or_else(no_rows)).transpose()?;
+    visit.show(&Editor { rows, ..Editor::of(visit, Head::of(visit, "value").await?, visit.form.get("base"), &text) })
+}
+
+async fn save(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let (form, mut now) = (&visit.form, editable(visit).await?);
+    let text = typed(form, now.text.contains("\r\n"))?;
+    let is_second_click = now.version == form.get("token");
+    if visit.action() == "save" && (now.version == form.get("base") || is_second_click) {
+        let value = Plaintext::copy_from(text.as_bytes());
+        let saved = ask!(
+            visit,
+            PutSecretValueInput {
+                secret_id: visit.name(),
+                client_request_token: form.get("token"),
+                secret_string: value,
+                expected_current_version_id: form.some("base"),
+            }
+        );
+        match saved {
+            Err(error) if error.code == ErrorCode::PreconditionNotMet => now = editable(visit).await?,
+            saved => return saved.map(|_| visit.back("version")),
+        }
+    }
+    let changes = Some(difference::between(&now.text, &text));
+    let is_json_no_more = difference::members(&now.text).is_some() && difference::members(&text).is_none();
+    let editor =
+        Editor { changes, is_json_no_more, ..Editor::of(visit, Head::of(visit, "value").await?, &now.version, &text) };
+    if now.version == form.get("base") {
+        return visit.show(&Editor { rows: key_value_editor::of(&text).filter(|_| form.has("in_rows")), ..editor });
+    }
+    let history = ask!(visit, DescribeSecretHistoryInput { secret_id: visit.name() }).unwrap_or_default();
+    let theirs = current(&history).cloned().unwrap_or_default();
+    Ok(shown(StatusCode::CONFLICT, &Editor { conflict: Some((&now.text, &theirs)), ..editor }))
+}
+
+async fn compare(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let history = ask!(visit, DescribeSecretHistoryInput { secret_id: visit.name() })?;
+    let number = |field: &str| {
+        let version =
+            history["Versions"].list().iter().find(|version| version["VersionId"].text() == visit.form.get(field));
+        version
+            .map(|version| version["Number"].whole())
+            .ok_or_else(|| refused("Choose two versions that the secret has."))
+    };
+    let numbers = [number("from")?, number("to")?];
+    let (from, to) = (Value::of(visit, visit.form.some("from")).await?, Value::of(visit, visit.form.some("to")).await?);
+    let (head, changes) = (Head::of(visit, "versions").await?, difference::between(&from.text, &to.text));
+    visit.show(&Comparison { visit, head, numbers, changes, reveals: visit.action() != "compare" })
+}
+
+/// Moves AWSCURRENT, if it is still on the version that the page showed.
+async fn roll_back(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let head = Head::of(visit, "versions").await?;
+    if head.secret["RotationEnabled"].is_there() && !visit.form.has("label_only") {
+        return Err(refused(
+            "This secret is rotated, so its database has the password of the current version. To move only the label, tick \
+             the box above the versions.",
+        ));
+    }
+    ask!(
+        visit,
+        UpdateSecretVersionStageInput {
+            secret_id: visit.name(),
+            version_stage: CURRENT,
+            move_to_version_id: visit.form.get("to"),
+            remove_from_version_id: visit.form.some("current"),
+        }
+    )?;
+    Ok(visit.back("rolled-back"))
+}

@@ -1,0 +1,69 @@
+//! The visitor's own session: another role, another password, signing out.
+
+use api::login_profiles::ChangePasswordInput;
+use api::sessions::{AssumeRoleInput, GetCallerIdentityInput};
+use askama::Template;
+use axum::response::{IntoResponse, Redirect, Response};
+use service::SignIn;
+use types::{ApiError, Plaintext, Principal};
+
+use crate::request::{Visit, ask, caller, refused, unknown_action, with_cookie};
+use crate::response_tree::Doc;
+
+#[derive(Template)]
+#[template(path = "me.html")]
+struct Page<'a> {
+    visit: &'a Visit<'a>,
+    identity: Doc,
+    is_user: bool,
+}
+
+pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let identity = ask!(visit, GetCallerIdentityInput {})?;
+    visit.show(&Page { visit, identity, is_user: matches!(visit.visitor.principal, Principal::User(_)) })
+}
+
+pub(super) async fn act(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let form = &visit.form;
+    match visit.action() {
+        "role" => switch_role(visit).await,
+        "password" if form.get("new") != form.get("again") => Err(refused("The two new passwords differ.")),
+        "password" => {
+            ask!(visit, ChangePasswordInput { old_password: form.secret("old"), new_password: form.secret("new") })?;
+            // A session that was begun with the old password is over, and leads to the sign-in.
+            Ok(visit.back("saved"))
+        }
+        _ => Err(unknown_action()),
+    }
+}
+
+async fn switch_role(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let role = visit.form.some("role").unwrap_or_default();
+    let arn =
+        if role.starts_with("arn:") { role } else { format!("arn:aws:iam::{}:role/{role}", visit.visitor.account) };
+    let session = match &visit.visitor.principal {
+        Principal::Session(session) => session.session.to_string(),
+        // The name of a session has two characters at least.
+        _ => format!("{:_<2}", visit.who()),
+    };
+    let assumed = ask!(visit, AssumeRoleInput { role_arn: arn, role_session_name: session })?;
+    let part = |name: &str| Plaintext::copy_from(assumed["Credentials"][name].text().as_bytes());
+    let id = assumed["Credentials"]["AccessKeyId"].to_string();
+    let way = SignIn::Role { id, secret: part("SecretAccessKey"), token: part("SessionToken") };
+    let cookie = visit.service.sign_in(caller(visit.head, visit.region.clone()), way, visit.settings.times).await?;
+    // The browser loses the cookie of the session before, and could not sign out of it.
+    visit.service.sign_out(&caller(visit.head, visit.region.clone())).await?;
+    Ok(with_cookie(Redirect::to("/").into_response(), Some(&cookie)))
+}
+
+pub(super) async fn sign_out(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let response = match visit.service.sign_out(&caller(visit.head, visit.region.clone())).await {
+        Ok(()) => Redirect::to("/sign-in").into_response(),
+        Err(error) => {
+            let text =
+                format!("This browser has forgotten the session, but the cluster could not end it: {}", error.message);
+            visit.notice(crate::layout::status_of(&error), "Signed out here only", &text, ("Sign in", "/sign-in"))
+        }
+    };
+    Ok(with_cookie(response, None))
+}

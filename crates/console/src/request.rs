@@ -1,0 +1,224 @@
+//! One request of a person who has signed in, and the operations that it asks for.
+
+use std::any::Any;
+use std::net::IpAddr;
+use std::time::{Duration, Instant};
+
+use api::{OPERATIONS, RequestInput};
+use axum::body::Body;
+use axum::response::{IntoResponse, Redirect, Response};
+use http::header::{COOKIE, SET_COOKIE, USER_AGENT};
+use http::request::Parts;
+use http::{HeaderValue, Method};
+use http_body_util::BodyExt;
+use net::ConnectionInfo;
+use service::{Caller, Credential, Request, Service, UseCases, Visitor};
+use types::{ApiError, ErrorCode, KeyId, Plaintext, Region};
+use zeroize::Zeroizing;
+
+use crate::Settings;
+use crate::form::{Fields, query};
+use crate::response_tree::Doc;
+
+/// The prefix makes browsers take the cookie from this host alone, and over TLS or from this machine.
+const COOKIE_NAME: &str = "__Host-conclave";
+/// Time for the body of a form.
+const FORM_TIME: Duration = Duration::from_secs(30);
+const USER_AGENT_CHARS: usize = 256;
+
+pub(crate) struct Visit<'a> {
+    pub(crate) settings: &'a Settings,
+    pub(crate) service: &'a Service,
+    pub(crate) head: &'a Parts,
+    pub(crate) region: Region,
+    pub(crate) visitor: Visitor,
+    pub(crate) query: Fields,
+    /// Empty for a GET.
+    pub(crate) form: Fields,
+    /// The refusal of the form's action. The page is shown again with it, and with what was typed.
+    pub(crate) failure: Option<ApiError>,
+}
+
+/// Asks for an operation: `ask!(visit, DescribeSecretInput { secret_id: name })`.
+macro_rules! ask {
+    ($visit:expr, $($input:tt)+) => {
+        $visit.ask($crate::request::input!($($input)+)).await
+    };
+}
+
+/// The same for a part of a page, which shows a denial in its place.
+macro_rules! ask_for_part {
+    ($visit:expr, $($input:tt)+) => {
+        $crate::request::as_part($crate::request::ask!($visit, $($input)+))
+    };
+}
+
+/// An input of which only some members are named.
+macro_rules! input {
+    ($($input:ident)::+ { $($member:ident: $value:expr),* $(,)? }) => {{
+        #[allow(clippy::needless_update, reason = "some inputs have no other members")]
+        let input = $($input)::+ { $($member: $crate::request::Given::given($value),)* ..Default::default() };
+        input
+    }};
+}
+
+pub(crate) use {ask, ask_for_part, input};
+
+/// Values that a member of an input can be given.
+pub(crate) trait Given<T> {
+    fn given(self) -> Option<T>;
+}
+
+impl<T> Given<T> for T {
+    fn given(self) -> Option<T> {
+        Some(self)
+    }
+}
+
+impl<T> Given<T> for Option<T> {
+    fn given(self) -> Self {
+        self
+    }
+}
+
+impl Given<String> for &str {
+    fn given(self) -> Option<String> {
+        Some(self.to_owned())
+    }
+}
+
+impl Visit<'_> {
+    pub(crate) async fn ask<I: RequestInput>(&self, input: I) -> Result<Doc, ApiError> {
+        let mut request = Request::new(&OPERATIONS[I::OPERATION]);
+        *(request.input() as &mut dyn Any).downcast_mut().ok_or(ErrorCode::InternalService)? = input;
+        Box::pin(self.call(request)).await
+    }
+
+    async fn call(&self, request: Request) -> Result<Doc, ApiError> {
+        Ok(Doc::of(self.service.call(&caller(self.head, self.region.clone()), request).await?.output.as_ref()))
+    }
+
+    pub(crate) fn is_post(&self) -> bool {
+        self.head.method == Method::POST
+    }
+
+    /// The action that the pressed button names.
+    pub(crate) fn action(&self) -> &str {
+        self.form.get("do")
+    }
+
+    /// The parameter `name`: the object of the page.
+    pub(crate) fn name(&self) -> &str {
+        self.query.get("name")
+    }
+
+    /// Sends the browser to the same page, with a message.
+    pub(crate) fn back(&self, done: &str) -> Response {
+        Redirect::to(&format!("{}{}", self.head.uri.path(), self.query.with("done", done))).into_response()
+    }
+
+    /// The address of a secret's page.
+    pub(crate) fn secret_url(&self, name: &str) -> String {
+        format!("/{}/secret?{}", self.region, query([("name", name)]))
+    }
+}
+
+/// Sends the browser to a page, with a message.
+pub(crate) fn go(url: &str, done: &str) -> Response {
+    Redirect::to(&format!("{url}{}done={done}", if url.contains('?') { '&' } else { '?' })).into_response()
+}
+
+/// The refusal of a form, in words of the console.
+pub(crate) fn refused(message: impl Into<std::borrow::Cow<'static, str>>) -> ApiError {
+    ApiError::new(ErrorCode::InvalidParameter, message)
+}
+
+/// The refusal of a later step of an action, with the words that say which steps were done.
+pub(crate) fn after(done: &str, error: &ApiError) -> ApiError {
+    ApiError::new(error.code, format!("{done}: {}", error.message))
+}
+
+pub(crate) fn unknown_action() -> ApiError {
+    refused("The form asks for something that this page does not do.")
+}
+
+pub(crate) const fn is_signed_out(error: &ApiError) -> bool {
+    matches!(
+        error.code,
+        ErrorCode::UnrecognizedClient | ErrorCode::ExpiredToken | ErrorCode::MissingAuthenticationToken
+    )
+}
+
+/// An answer, or its refusal as a part of a page. The end of the session is no such part.
+pub(crate) fn as_part(answer: Result<Doc, ApiError>) -> Result<Doc, ApiError> {
+    answer
+        .or_else(|error| if is_signed_out(&error) { Err(error) } else { Ok(Doc::Refused(error.message.into_owned())) })
+}
+
+/// A token that makes a second click on a button harmless.
+pub(crate) fn new_token() -> String {
+    KeyId(service::new_request_id()).to_string()
+}
+
+/// The sender of a request, with its cookie as the credential.
+pub(crate) fn caller(head: &Parts, region: Region) -> Caller {
+    let connection = head.extensions.get::<ConnectionInfo>();
+    let user_agent = head.headers.get(USER_AGENT).and_then(|value| value.to_str().ok());
+    Caller {
+        credential: cookie(head).map_or(Credential::Nothing, Credential::Console),
+        region,
+        consistency: None,
+        request_id: new_token(),
+        peer: peer(head),
+        user_agent: user_agent.map(|text| text.chars().take(USER_AGENT_CHARS).collect()),
+        tls: connection.and_then(|connection| connection.tls),
+        host: None,
+        arrived: Instant::now(),
+        patience: None,
+    }
+}
+
+fn peer(head: &Parts) -> Option<IpAddr> {
+    head.extensions.get::<ConnectionInfo>().map(|connection| connection.peer_addr.ip())
+}
+
+pub(crate) fn cookie(head: &Parts) -> Option<Plaintext> {
+    let pairs =
+        head.headers.get_all(COOKIE).into_iter().filter_map(|value| value.to_str().ok()).flat_map(|all| all.split(';'));
+    let own = pairs
+        .filter_map(|pair| pair.trim().strip_prefix(COOKIE_NAME)?.strip_prefix('='))
+        .find(|value| !value.is_empty());
+    own.map(|value| Plaintext::copy_from(value.as_bytes()))
+}
+
+/// Gives the browser a cookie, or takes it away, unless the answer does one of these already.
+pub(crate) fn with_cookie(mut response: Response, cookie: Option<&Plaintext>) -> Response {
+    let (value, end) = cookie.map_or((&[][..], "; Max-Age=0"), |cookie| (cookie.expose_secret(), ""));
+    let parts = [COOKIE_NAME.as_bytes(), b"=", value, b"; Path=/; Secure; HttpOnly; SameSite=Strict", end.as_bytes()];
+    if let Ok(mut value) = HeaderValue::from_bytes(&parts.concat()) {
+        value.set_sensitive(true);
+        response.headers_mut().entry(SET_COOKIE).or_insert(value);
+    }
+    response
+}
+
+/// Reads a form of so many bytes at most. It takes its room in the node as it arrives.
+pub(crate) async fn form(service: &Service, head: &Parts, mut body: Body, most: usize) -> Result<Fields, ApiError> {
+    let held = service.intake().begin(peer(head), 0)?;
+    let too_large = || ApiError::new(ErrorCode::RequestTooLarge, "The form is too large, or did not arrive in time.");
+    let read = async {
+        let mut parts = Vec::new();
+        let mut length = 0;
+        while let Some(frame) = body.frame().await {
+            let part = frame.map_err(|_| too_large())?.into_data().unwrap_or_default();
+            length += part.len();
+            if length > most {
+                return Err(too_large());
+            }
+            held.grow(part.len())?;
+            parts.push(part);
+        }
+        Ok(Zeroizing::new(parts.concat()))
+    };
+    Fields::parse(&tokio::time::timeout(FORM_TIME, read).await.map_err(|_| too_large())??).ok_or_else(too_large)
+}

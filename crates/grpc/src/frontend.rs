@@ -1,0 +1,80 @@
+//! The methods that are operations: one handler decodes any message, asks the service, and encodes the answer.
+
+use api::Operation;
+use axum::body::Body;
+use http::{Request as HttpRequest, Response as HttpResponse};
+use proto::must_be_bounded;
+use proto::prost::bytes::Buf;
+use proto::tonic::body::Body as AnswerBody;
+use proto::tonic::codec::{Codec, DecodeBuf, Decoder};
+use proto::tonic::server::Grpc;
+use proto::tonic::{Request, Response, Status};
+use service::UseCases;
+use tower::service_fn;
+use types::consistency::AGE_HEADER;
+use types::limits;
+
+use crate::call::Call;
+use crate::encode::{AnswerEncoder, Answered};
+use crate::{decode, field_names};
+
+/// Answers a call of any operation. Other paths have no method.
+pub(crate) async fn handle<U: UseCases>(use_cases: &U, request: HttpRequest<Body>) -> HttpResponse<AnswerBody> {
+    let Some(operation) = Operation::of_path(request.uri().path()) else {
+        return Status::unimplemented("").into_http();
+    };
+    let mut grpc = Grpc::new(OfOperation(operation)).max_decoding_message_size(limits::REQUEST_BODY_BYTES);
+    grpc.unary(service_fn(|request| answer(use_cases, operation, request)), request).await
+}
+
+async fn answer<U: UseCases>(
+    use_cases: &U,
+    operation: &Operation,
+    request: Request<service::Request>,
+) -> Result<Response<Answered>, Status> {
+    let (call, request) = Call::begin(request, use_cases.regions())?;
+    let answer = use_cases.call(&call.caller, request).await;
+    let answer = answer.map_err(|error| field_names::in_proto(error, operation.request));
+    let age = answer.as_ref().ok().and_then(|answer| answer.age);
+    let answered = answer.and_then(|answer| Answered::new(answer, operation.response));
+    let mut response = call.answer(answered, Answered::length)?;
+    if let Some(age) = age {
+        let age_ms = u64::try_from(age.as_millis()).unwrap_or(u64::MAX);
+        response.metadata_mut().insert(AGE_HEADER, age_ms.into());
+    }
+    Ok(response)
+}
+
+/// The codec of an operation's messages.
+#[derive(Clone, Copy)]
+struct OfOperation(&'static Operation);
+
+impl Codec for OfOperation {
+    type Encode = Answered;
+    type Decode = service::Request;
+    type Encoder = AnswerEncoder;
+    type Decoder = Self;
+
+    fn encoder(&mut self) -> AnswerEncoder {
+        AnswerEncoder
+    }
+
+    fn decoder(&mut self) -> Self {
+        *self
+    }
+}
+
+impl Decoder for OfOperation {
+    type Item = service::Request;
+    type Error = Status;
+
+    fn decode(&mut self, bytes: &mut DecodeBuf<'_>) -> Result<Option<service::Request>, Status> {
+        let message = self.0.request;
+        let mut request = service::Request::new(self.0);
+        // tonic hands over the whole message in one piece.
+        must_be_bounded(message.name, bytes.chunk())?;
+        decode::read(bytes.chunk(), message, request.input()).map_err(|_| Status::internal("unreadable"))?;
+        bytes.advance(bytes.remaining());
+        Ok(Some(request))
+    }
+}

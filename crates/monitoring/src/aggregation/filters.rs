@@ -1,0 +1,240 @@
+//! Metric filters applied to the audit trail.
+//!
+//! One loop counts the records of all accounts, so each account's filters get a step budget: an allowance for every
+//! record, and a reserve for occasional expensive ones. A flood of requests cannot blind filters that stay within the
+//! allowance. Every point that is lost, to the budget or to the series quota, is counted in `DroppedFilterPoints`.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
+
+use audit::Located;
+use serde_json::Value;
+use state::{Dimension, Metric, MetricFilter, Point, State};
+use types::{AccountId, Decimal, Namespace, Steps, Timestamp};
+
+use super::ENTRY_BYTES;
+use crate::api_names::NO_UNIT;
+use crate::budget::{OverBudget, charge};
+use crate::decimal::decimal;
+use crate::filter_pattern::{Pattern, Selector, Text};
+use crate::statistics::series_of;
+
+/// Steps that each record adds to its account's budget: about the cost of serving a request.
+const RECORD_STEPS: u64 = 1 << 16;
+/// Steps of an account's reserve, which is refilled for every [`REFILL_MS`] of the trail.
+const RESERVE_STEPS: u64 = 1 << 29;
+const REFILL_MS: u64 = 10_000;
+/// Steps for each byte that filters add to a report, which has to be replicated before counting continues.
+const REPORT_STEPS_PER_BYTE: usize = 256;
+/// Steps to build a point or one of its dimensions.
+const POINT_STEPS: usize = 256;
+/// Steps to look a series up in the state.
+const SERIES_STEPS: usize = 2_048;
+/// Bytes that one distinct value adds to a point in a report.
+const VALUE_BYTES: usize = 40;
+/// Bytes of a dimension value taken from a record.
+const DIMENSION_BYTES: usize = 255;
+/// The last series of an account's quota are for filters without dimensions. Requests choose the values of dimensions,
+/// so a filter with dimensions can otherwise exhaust the quota for all others.
+const SERIES_WITHOUT_DIMENSIONS: usize = 100;
+
+/// The remaining steps of each account's filters. Keep it across consecutive reports, or a filter that fills reports
+/// gets a new reserve with each.
+#[derive(Debug, Default)]
+pub struct FilterBudgets(HashMap<AccountId, Reserve>);
+
+#[derive(Debug)]
+struct Reserve {
+    interval: u64,
+    steps: u64,
+}
+
+/// The results of one region's filters for one minute.
+#[derive(Debug, Default)]
+pub(super) struct Filtered {
+    /// Points by metric and unit.
+    pub(super) points: BTreeMap<(Metric, Arc<str>), Point>,
+    /// Lost points by the value of their `Reason` dimension.
+    pub(super) dropped: BTreeMap<&'static str, u64>,
+}
+
+/// The filters of all accounts, for one report.
+#[derive(Debug)]
+pub(super) struct Filters<'a> {
+    state: &'a State,
+    budgets: &'a mut FilterBudgets,
+    parsed: BTreeMap<Namespace, Arc<[Filter]>>,
+    /// Series that each account may still create; `None` if it has no capacity for points at all.
+    spare_series: HashMap<AccountId, Option<usize>>,
+    new_series: BTreeSet<(Namespace, Metric, Arc<str>)>,
+}
+
+enum Dropped {
+    Budget,
+    Quota,
+}
+
+impl From<OverBudget> for Dropped {
+    fn from(_: OverBudget) -> Self {
+        Self::Budget
+    }
+}
+
+impl<'a> Filters<'a> {
+    pub(super) fn new(state: &'a State, budgets: &'a mut FilterBudgets) -> Self {
+        Self { state, budgets, parsed: BTreeMap::new(), spare_series: HashMap::new(), new_series: BTreeSet::new() }
+    }
+
+    /// Returns the parsed filters of a region.
+    pub(super) fn of(&mut self, home: &Namespace) -> Arc<[Filter]> {
+        let parse = || self.state.monitoring().filters_from(home, "").filter_map(Filter::parse).collect();
+        self.parsed.entry(home.clone()).or_insert_with(parse).clone()
+    }
+
+    /// Applies `filters` to a record of the minute `at`, and returns the bytes by which the report grows.
+    pub(super) fn apply(
+        &mut self,
+        filters: &[Filter],
+        located: &Located,
+        at: Timestamp,
+        results: &mut Filtered,
+    ) -> usize {
+        let Some(account) = filters.first().map(|filter| filter.stored.home.account) else { return 0 };
+        let (record, text, mut bytes) = (&located.record, Text::of_record(located), 0);
+        let steps = Steps::new(self.budgets.reserve(account, record.time).steps + RECORD_STEPS);
+        for filter in filters.iter().filter(|filter| filter.stored.created <= record.time) {
+            let added = filter.point_of(&text, &steps).map_err(Dropped::from).and_then(|found| {
+                let Some((metric, value)) = found else { return Ok(0) };
+                self.add(filter, metric, Point::of(at, value, record.count), results, &steps)
+            });
+            match added {
+                Ok(more) => bytes += more,
+                Err(dropped) => {
+                    let reason = if matches!(dropped, Dropped::Budget) { "Budget" } else { "Quota" };
+                    let count = results.dropped.entry(reason).or_default();
+                    bytes += if *count == 0 { 2 * ENTRY_BYTES } else { 0 };
+                    *count += record.count;
+                }
+            }
+        }
+        self.budgets.reserve(account, record.time).steps = steps.left().min(RESERVE_STEPS);
+        bytes
+    }
+
+    fn add(
+        &mut self,
+        filter: &Filter,
+        metric: Metric,
+        point: Point,
+        results: &mut Filtered,
+        steps: &Steps,
+    ) -> Result<usize, Dropped> {
+        let key = (metric, filter.unit.clone());
+        if let Some(known) = results.points.get_mut(&key) {
+            let values = known.values.len();
+            charge(steps, 16 * values)?;
+            known.add(&point);
+            let bytes = VALUE_BYTES * known.values.len().saturating_sub(values);
+            steps.take((REPORT_STEPS_PER_BYTE * bytes) as u64);
+            return Ok(bytes);
+        }
+        let (metric, unit) = &key;
+        self.admit(&filter.stored.home, metric, unit, steps)?;
+        let dimensions: usize = metric.dimensions.iter().map(|one| one.name.len() + one.value.len()).sum();
+        let bytes = ENTRY_BYTES + metric.namespace.len() + metric.name.len() + dimensions;
+        charge(steps, REPORT_STEPS_PER_BYTE * bytes)?;
+        results.points.insert(key, point);
+        Ok(bytes)
+    }
+
+    /// Checks that the account's quota has capacity for a point of this series.
+    fn admit(&mut self, home: &Namespace, metric: &Metric, unit: &Arc<str>, steps: &Steps) -> Result<(), Dropped> {
+        charge(steps, SERIES_STEPS)?;
+        let state = self.state;
+        let spare = self.spare_series.entry(home.account).or_insert_with(|| state.spare_filter_series(home.account));
+        let spare = spare.as_mut().ok_or(Dropped::Quota)?;
+        let key = (home.clone(), metric.clone(), unit.clone());
+        if self.new_series.contains(&key) || !series_of(state.monitoring(), home, metric, Some(unit)).is_empty() {
+            return Ok(());
+        }
+        let reserved = if metric.dimensions.is_empty() { 0 } else { SERIES_WITHOUT_DIMENSIONS };
+        if *spare <= reserved {
+            return Err(Dropped::Quota);
+        }
+        *spare -= 1;
+        self.new_series.insert(key);
+        Ok(())
+    }
+}
+
+impl FilterBudgets {
+    /// Refills by record time and not by the clock, so that a backlog gets its original budget.
+    fn reserve(&mut self, account: AccountId, time: Timestamp) -> &mut Reserve {
+        let interval = time.as_millis() / REFILL_MS;
+        let full = || Reserve { interval, steps: RESERVE_STEPS };
+        let reserve = self.0.entry(account).or_insert_with(full);
+        if reserve.interval < interval {
+            *reserve = full();
+        }
+        reserve
+    }
+}
+
+/// A stored filter with its pattern, numbers and selectors parsed.
+#[derive(Debug)]
+pub(super) struct Filter {
+    stored: Arc<MetricFilter>,
+    pattern: Pattern,
+    value: ValueSource,
+    default_value: Option<Decimal>,
+    dimensions: Vec<(Arc<str>, Selector)>,
+    unit: Arc<str>,
+}
+
+#[derive(Debug)]
+enum ValueSource {
+    Constant(Decimal),
+    Field(Selector),
+}
+
+impl Filter {
+    fn parse(stored: &Arc<MetricFilter>) -> Option<Self> {
+        let terms = &stored.terms;
+        let constant = Decimal::parse(&terms.value).map(ValueSource::Constant);
+        let dimension = |one: &Dimension| Some((one.name.clone(), Selector::parse_stored(&one.value)?));
+        Some(Self {
+            stored: stored.clone(),
+            pattern: Pattern::parse_stored(&terms.pattern)?,
+            value: constant.or_else(|| Selector::parse_stored(&terms.value).map(ValueSource::Field))?,
+            default_value: terms.default_value.as_deref().and_then(Decimal::parse),
+            dimensions: terms.metric.dimensions.iter().map(dimension).collect::<Option<_>>()?,
+            unit: terms.unit.clone().unwrap_or_else(|| NO_UNIT.into()),
+        })
+    }
+
+    /// Returns the metric and the value that a record adds, if any.
+    fn point_of(&self, text: &Text<'_>, steps: &Steps) -> Result<Option<(Metric, Decimal)>, OverBudget> {
+        let value = match (self.pattern.matches(text, steps)?, &self.value) {
+            (false, _) => self.default_value,
+            (true, ValueSource::Constant(value)) => Some(*value),
+            (true, ValueSource::Field(selector)) => {
+                text.select(selector, steps)?.pop().and_then(|field| decimal(field.as_f64()?))
+            }
+        };
+        let Some(value) = value else { return Ok(None) };
+        charge(steps, POINT_STEPS)?;
+        let mut dimensions = Vec::new();
+        for (name, selector) in &self.dimensions {
+            let Some(field) = text.select(selector, steps)?.pop() else { return Ok(None) };
+            let value = match &*field {
+                Value::String(text) => text.clone(),
+                other => other.to_string(),
+            };
+            charge(steps, POINT_STEPS + 4 * value.len())?;
+            let value = value[..value.floor_char_boundary(DIMENSION_BYTES)].into();
+            dimensions.push(Dimension { name: name.clone(), value });
+        }
+        let Metric { namespace, name, .. } = &self.stored.terms.metric;
+        Ok(Some((Metric { namespace: namespace.clone(), name: name.clone(), dimensions }, value)))
+    }
+}

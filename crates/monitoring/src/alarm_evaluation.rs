@@ -1,0 +1,237 @@
+//! The state that an alarm on a metric should have.
+//!
+//! Source: the CloudWatch user guide, "How alarm state is evaluated when data is missing".
+
+use std::time::Duration;
+
+use serde_json::json;
+use state::{Alarm, AlarmState, Comparison, MetricWatch, MissingData, Monitoring, Point};
+use types::{Steps, Timestamp};
+
+use crate::api_names::{dated, with_offset};
+use crate::budget::{OverBudget, charge};
+use crate::decimal::float;
+use crate::state_change::NewState;
+use crate::statistics::{Statistic, periods, series_of};
+
+/// Time that the nodes get to report the requests of a period that has ended.
+const REPORT_TIME: Duration = Duration::from_secs(15);
+/// Periods before those of the alarm in which points are sought while some are missing.
+const EARLIER_PERIODS: u32 = 2;
+/// Points that a reason names.
+const NAMED_POINTS: usize = 10;
+/// Steps to find the series of an alarm and to format a reason.
+const ALARM_STEPS: usize = 1 << 15;
+
+/// The end of the last period that an alarm looks at, at some time. It moves on each minute, or each period if that is
+/// shorter.
+pub fn evaluated_through(watch: &MetricWatch, now: Timestamp) -> Timestamp {
+    let step_ms = u64::from(watch.period_seconds.clamp(1, 60)) * 1_000;
+    Timestamp::from_millis(now.as_millis().saturating_sub(REPORT_TIME.as_secs() * 1_000) / step_ms * step_ms)
+}
+
+/// The next state of an alarm; `None` if its present one stays.
+///
+/// # Errors
+/// [`OverBudget`].
+pub fn evaluate(
+    all: &Monitoring,
+    alarm: &Alarm,
+    watch: &MetricWatch,
+    now: Timestamp,
+    steps: &Steps,
+) -> Result<Option<NewState>, OverBudget> {
+    let (Some(statistic), Some(window)) = (Statistic::parse(&watch.statistic), Window::of(watch, now)) else {
+        return Ok(None);
+    };
+    charge(steps, ALARM_STEPS + 4 * window.places as usize)?;
+    let (range, mut found) = ((window.start, window.end), Vec::new());
+    for series in series_of(all, &alarm.home, &watch.metric, watch.unit.as_deref()) {
+        found = periods(all, series, range, watch.period_seconds, now, statistic.is_percentile(), steps)?;
+        if !found.is_empty() {
+            break;
+        }
+    }
+    let mut values = Vec::new();
+    for point in &found {
+        values.extend(statistic.of(point, steps)?.map(|value| (point, value)));
+    }
+    Ok(decide(alarm, watch, statistic, &window, &values, now))
+}
+
+/// The periods in which an evaluation looks for points.
+struct Window {
+    start: Timestamp,
+    end: Timestamp,
+    period_ms: u64,
+    places: u32,
+}
+
+impl Window {
+    fn of(watch: &MetricWatch, now: Timestamp) -> Option<Self> {
+        let (end, period_ms) = (evaluated_through(watch, now), u64::from(watch.period_seconds.max(1)) * 1_000);
+        let places = watch.evaluation_periods + EARLIER_PERIODS;
+        let start = Timestamp::from_millis(end.as_millis().checked_sub(u64::from(places) * period_ms)?);
+        Some(Self { start, end, period_ms, places })
+    }
+}
+
+/// Compares the statistic of each period with the threshold.
+fn decide(
+    alarm: &Alarm,
+    watch: &MetricWatch,
+    statistic: Statistic,
+    &Window { start, end, period_ms, places }: &Window,
+    values: &[(&Point, f64)],
+    now: Timestamp,
+) -> Option<NewState> {
+    let threshold = watch.threshold.parse::<f64>().ok()?;
+    if watch.ignores_few_samples == Some(true) && values.iter().any(|(point, _)| has_few_samples(statistic, point)) {
+        return None;
+    }
+
+    let mut breaches = vec![None; places as usize];
+    for (point, value) in values {
+        let place = usize::try_from((point.at.as_millis() - start.as_millis()) / period_ms).ok()?;
+        *breaches.get_mut(place)? = Some(is_breach(watch.comparison, *value, threshold));
+    }
+    let (periods, needed) = (watch.evaluation_periods, watch.datapoints_to_alarm.unwrap_or(watch.evaluation_periods));
+    let missing = watch.missing_data.unwrap_or(MissingData::Missing);
+    let value =
+        state_of(&breaches, periods as usize, needed as usize, missing).filter(|next| *next != alarm.status.value)?;
+
+    let counted = &values[values.len().saturating_sub(periods as usize)..];
+    let shown = &counted[counted.len().saturating_sub(NAMED_POINTS)..];
+    let told = |(point, value): &(&Point, f64)| json!({ "timestamp": with_offset(point.at), "sampleCount": float(point.count), "value": value });
+    let missing =
+        |back: u64| json!({ "timestamp": with_offset(Timestamp::from_millis(end.as_millis() - back * period_ms)) });
+    let evaluated: Vec<_> = match shown {
+        [] => (1..=u64::from(periods)).take(NAMED_POINTS).map(missing).collect(),
+        _ => shown.iter().rev().map(told).collect(),
+    };
+    let mut data = json!({
+        "version": "1.0",
+        "queryDate": with_offset(now),
+        "statistic": &*watch.statistic,
+        "period": watch.period_seconds,
+        "recentDatapoints": shown.iter().map(|(_, value)| value).collect::<Vec<_>>(),
+        "threshold": threshold,
+        "evaluatedDatapoints": evaluated,
+    });
+    if let Some((first, _)) = shown.first() {
+        data["startDate"] = with_offset(first.at).into();
+    }
+    if let Some(unit) = &watch.unit {
+        data["unit"] = (**unit).into();
+    }
+    Some(NewState { value, reason: reason(watch, value, counted, threshold), data: Some(data.to_string()) })
+}
+
+/// The rule itself. `breaches` has a place for each period, oldest first; `needed` of the last `periods` must breach.
+/// `None` keeps the state.
+fn state_of(breaches: &[Option<bool>], periods: usize, needed: usize, missing: MissingData) -> Option<AlarmState> {
+    let known: Vec<bool> = breaches.iter().rev().flatten().copied().take(periods).collect();
+    let breaching = known.iter().filter(|is_breach| **is_breach).count();
+    let by_count = |count: usize| Some(if count >= needed { AlarmState::Alarm } else { AlarmState::Ok });
+    match missing {
+        _ if known.len() == periods => by_count(breaching),
+        MissingData::Breaching => by_count(breaching + periods - known.len()),
+        MissingData::NotBreaching => by_count(breaching),
+        MissingData::Missing if known.is_empty() => Some(AlarmState::InsufficientData),
+        _ if breaching < known.len() => by_count(breaching),
+        MissingData::Ignore => None,
+        // All known periods breach. That counts once the oldest of them is old enough.
+        MissingData::Missing => {
+            let age = breaches.len() - breaches.iter().position(Option::is_some)?;
+            (age >= needed).then_some(AlarmState::Alarm)
+        }
+    }
+}
+
+fn is_breach(comparison: Comparison, value: f64, threshold: f64) -> bool {
+    match comparison {
+        Comparison::AtLeast => value >= threshold,
+        Comparison::Above => value > threshold,
+        Comparison::Below => value < threshold,
+        Comparison::AtMost => value <= threshold,
+    }
+}
+
+/// Returns whether fewer than ten values lie beyond a percentile. Source: the user guide, "Percentile-based alarms".
+fn has_few_samples(statistic: Statistic, point: &Point) -> bool {
+    matches!(statistic, Statistic::Percentile(percent) if float(point.count) * percent.min(100.0 - percent) < 1_000.0)
+}
+
+/// The reason of a state, in the words of AWS.
+fn reason(watch: &MetricWatch, state: AlarmState, counted: &[(&Point, f64)], threshold: f64) -> String {
+    let counting = |count: usize, noun: &str| format!("{count} {noun}{}", if count == 1 { "" } else { "s" });
+    let was = |count: usize| if count == 1 { "was" } else { "were" };
+    let periods = watch.evaluation_periods as usize;
+    if state == AlarmState::InsufficientData {
+        return format!("Insufficient Data: {} {} unknown.", counting(periods, "datapoint"), was(periods));
+    }
+    let treated = match watch.missing_data {
+        Some(MissingData::Breaching) => Some("Breaching"),
+        Some(MissingData::NotBreaching) => Some("NonBreaching"),
+        _ => None,
+    };
+    let missing = periods - counted.len();
+    let of_missing = treated.filter(|_| missing > 0).map(|treated| {
+        format!(" and {} {} treated as [{treated}]", counting(missing, "missing datapoint"), was(missing))
+    });
+    let of_missing = of_missing.unwrap_or_default();
+    let is_alarm = state == AlarmState::Alarm;
+    let deciding = counted.iter().rev().filter(|(_, value)| is_breach(watch.comparison, *value, threshold) == is_alarm);
+    let count = deciding.clone().count();
+    let named = deciding.take(NAMED_POINTS);
+    let named: Vec<String> =
+        named.map(|(point, value)| format!("{value:?} ({})", dated(point.at, "%d/%m/%y %H:%M:%S"))).collect();
+    if count == 0 {
+        return format!(
+            "Threshold Crossed: no datapoints were received for {}{of_missing}.",
+            counting(missing, "period")
+        );
+    }
+    let side = match watch.comparison {
+        Comparison::AtLeast => "greater than or equal to",
+        Comparison::Above => "greater than",
+        Comparison::Below => "less than",
+        Comparison::AtMost => "less than or equal to",
+    };
+    format!(
+        "Threshold Crossed: {} [{}] {} {}{side} the threshold ({threshold:?}){of_missing}.",
+        counting(count, "datapoint"),
+        named.join(", "),
+        was(count),
+        if is_alarm { "" } else { "not " },
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The two tables of AWS's guide: the points, oldest first, how many of 3 must breach, and the states for `missing`,
+    /// `ignore`, `breaching` and `notBreaching`. `=` keeps the state.
+    const TABLES: [(&str, usize, &str); 10] = [
+        ("0-X-X", 3, "OOOO"),
+        ("0----", 3, "OOOO"),
+        ("-----", 3, "I=AO"),
+        ("0XX-X", 3, "AAAA"),
+        ("--X--", 3, "A=AO"),
+        ("0-X-X", 2, "AAAA"),
+        ("00X0X", 2, "AAAA"),
+        ("0-X--", 2, "OOAO"),
+        ("----0", 2, "OOAO"),
+        ("---X-", 2, "A=AO"),
+    ];
+
+    #[test]
+    fn all_40_cells_of_the_tables_on_missing_data_are_right() {
+        for (points, needed, expected) in TABLES {
+            let breaches: Vec<_> = points.chars().map(|point| (point != '-').then_some(point == 'X')).collect();
+            let letter = |(_, missing)| state_of(&breaches, 3, needed, missing).map_or("=", |state| &state.name()[..1]);
+            assert_eq!(crate::MISSING_DATA.map(letter).concat(), expected, "{points}, {needed} of 3");
+        }
+    }
+}
