@@ -5,7 +5,7 @@
 //! (`state/src/secrets/change_history.rs`), so a watch goes on where an earlier one has ended, on any node.
 //!
 //! ```text
-//! follow   one task a node compares states while anybody watches, and passes a read barrier every 10 s
+//! change_feed   one task a node compares states while anybody watches, and passes a read barrier every 10 s
 //!   |- registry     who watches what, and what each watcher has to look at
 //!   |- capacity     the slots and the memory of watches, shared by account
 //! Watch    looks at its marks, and tells of one secret after the other
