@@ -78,6 +78,7 @@ pub fn run(binary: &Binary) -> ExitCode {
         }
         Command::Whoami { connection } => commands::login::whoami(&connection, output),
         Command::Completions { shell } => commands::completions::run(shell),
+        Command::ManPages { dir } => parser::man::write(&dir),
         Command::Pkcs11Helper => return key_service::pkcs11::helper_main(),
         Command::RotatorHelper => return (binary.rotator_helper)(),
     };

@@ -1,13 +1,22 @@
 //! The command line as people see it: examples above the options, and names of secrets under the Tab key.
 
+use clap::builder::styling::{AnsiColor, Styles};
 use clap::{Arg, Command, CommandFactory};
 use clap_complete::{ArgValueCandidates, ArgValueCompleter};
 
-use super::Cli;
+use super::{Cli, groups};
 use crate::commands::completions::names;
+use crate::connection::HEADING;
+
+/// Colours of help and usage errors. clap drops them if the output is not a terminal or if `NO_COLOR` is set.
+pub(super) const STYLES: Styles = Styles::styled()
+    .header(AnsiColor::Green.on_default().bold())
+    .usage(AnsiColor::Green.on_default().bold())
+    .literal(AnsiColor::Cyan.on_default().bold())
+    .placeholder(AnsiColor::Cyan.on_default());
 
 /// The help of a command: its examples stand above its options, of which those of the connection come last.
-const TEMPLATE: &str = "{before-help}{about-with-newline}\n{usage-heading} {usage}{after-help}\n\n{all-args}";
+const TEMPLATE: &str = "{before-help}{about-with-newline}\n{usage-heading} {usage}{examples}\n\n{all-args}";
 
 /// Examples by the words of their command. A test reads each as a command line.
 const EXAMPLES: &[(&str, &[&str])] = &[
@@ -85,9 +94,37 @@ const EXAMPLES: &[(&str, &[&str])] = &[
     ("secret replicate", &["conclave secret replicate prod/db eu-west-1 us-west-2"]),
     ("secret random-password", &["conclave secret random-password --password-length 20 --exclude-punctuation"]),
     ("secret policy put", &["conclave secret policy put prod/db --from-file policy.json"]),
+    ("secret describe", &["conclave secret describe prod/db", "conclave secret describe prod/db --output json"]),
+    ("secret watch", &["conclave secret watch prod/db"]),
+    ("secret cancel-rotate", &["conclave secret cancel-rotate prod/db"]),
+    ("secret policy get", &["conclave secret policy get prod/db"]),
     ("key create", &["conclave key create --description app"]),
     ("key alias create", &["conclave key alias create alias/app 1234abcd-12ab-34cd-56ef-1234567890ab"]),
     ("key encrypt", &["printf %s hunter2 | conclave key encrypt alias/app --context app=billing"]),
+    ("key list", &["conclave key list"]),
+    ("key describe", &["conclave key describe alias/app"]),
+    ("key decrypt", &["conclave key decrypt --from-file token.enc --context app=billing"]),
+    ("key disable", &["conclave key disable 1234abcd-12ab-34cd-56ef-1234567890ab"]),
+    ("key rotate", &["conclave key rotate 1234abcd-12ab-34cd-56ef-1234567890ab"]),
+    (
+        "key enable-rotation",
+        &["conclave key enable-rotation 1234abcd-12ab-34cd-56ef-1234567890ab --rotation-period-in-days 180"],
+    ),
+    (
+        "key schedule-deletion",
+        &["conclave key schedule-deletion 1234abcd-12ab-34cd-56ef-1234567890ab --pending-window-in-days 7"],
+    ),
+    (
+        "iam bind-certificate",
+        &["conclave iam bind-certificate --certificate-uri spiffe://corp/billing --user-name billing"],
+    ),
+    ("iam mfa enable", &["conclave iam mfa enable --user-name anna"]),
+    (
+        "iam oidc-provider create",
+        &[
+            "conclave iam oidc-provider create --url https://k8s.example.com \\\n      --client-id sts.amazonaws.com --jwks jwks.json",
+        ],
+    ),
     ("iam create-user", &["conclave iam create-user --user-name billing"]),
     ("iam create-access-key", &["conclave iam create-access-key --user-name billing --output json > billing.json"]),
     (
@@ -133,6 +170,41 @@ const EXAMPLES: &[(&str, &[&str])] = &[
             "conclave restore /mnt/backup --keyfile root.keyfile --host node1.example.com",
         ],
     ),
+    (
+        "dev",
+        &["conclave dev", "conclave dev --nodes 1 --data-dir /tmp/c", "conclave dev --data-dir /tmp/c restart-node 1"],
+    ),
+    (
+        "server",
+        &[
+            "conclave server --config /etc/conclave/conclave.toml",
+            "conclave server --config /etc/conclave/conclave.toml --check",
+        ],
+    ),
+    ("operator init", &["conclave operator init --dir operator --account-id 123456789012 --region eu-central-1"]),
+    (
+        "operator issue-node",
+        &[
+            "conclave operator issue-node --dir operator --id 1 --host node1.example.com --first \\\n      --install-dir /etc/conclave --out node1",
+            "conclave operator issue-node --dir operator --id 2 --reissue --out renewed2",
+        ],
+    ),
+    (
+        "operator issue-client",
+        &["conclave operator issue-client --dir operator --uri spiffe://corp/billing --out billing"],
+    ),
+    ("operator issue-root", &["conclave operator issue-root --dir operator --account-id 210987654321 --out payments"]),
+    ("operator seal-status", &["conclave operator seal-status", "conclave operator seal-status --exit-code"]),
+    ("operator unseal", &["conclave operator unseal", "conclave operator unseal --with-shares"]),
+    (
+        "operator provider add",
+        &[
+            "conclave operator provider add passphrase",
+            "conclave operator provider add shamir --shares 5 --threshold 3",
+        ],
+    ),
+    ("operator rekey", &["conclave operator rekey --shares 7 --threshold 4 --with-shares"]),
+    ("operator rotate-root", &["conclave operator rotate-root --with-shares"]),
     ("cluster status", &["conclave cluster status", "conclave cluster status --output json"]),
     ("cluster add-node", &["conclave cluster add-node 2 --peer-addr node-2:7401 --client-addr node-2:7400"]),
     ("cluster resume", &["conclave cluster resume", "conclave cluster resume --yes --output json"]),
@@ -142,6 +214,10 @@ const EXAMPLES: &[(&str, &[&str])] = &[
         &["conclave cluster authority rotate node", "conclave cluster authority rotate server --drop"],
     ),
     ("cluster client-ca", &["conclave cluster client-ca add next-ca.pem"]),
+    ("cluster remove-node", &["conclave cluster remove-node 3"]),
+    ("cluster transfer-leader", &["conclave cluster transfer-leader", "conclave cluster transfer-leader 2"]),
+    ("cluster certificates", &["conclave cluster certificates"]),
+    ("cluster set-quota", &["conclave cluster set-quota versions-per-secret 200"]),
     ("backup create", &["conclave backup create --to /mnt/backup", "conclave backup create --to s3://backup/prod"]),
     (
         "backup check",
@@ -152,8 +228,11 @@ const EXAMPLES: &[(&str, &[&str])] = &[
         &["conclave backup schedule set --to s3://backup/prod --full 'cron(0 2 * * ? *)' \\\n      --every 5m \
              --keep 30d --credentials-secret ops/s3"],
     ),
+    ("backup list", &["conclave backup list /mnt/backup", "conclave backup list s3://backup/prod"]),
+    ("backup rewrap", &["conclave backup rewrap /mnt/backup/conclave-7f0c1c9e-e1-i48211907.backup"]),
     ("usage report", &["conclave usage report --month 2026-11 --by tag:team --output csv"]),
     ("account create", &["conclave account create payments"]),
+    ("account close", &["conclave account close payments --window-in-days 30"]),
     (
         "rotator create",
         &["conclave rotator create pg --builtin postgres --allow-host db.internal --allow-user 'app_*'"],
@@ -169,19 +248,41 @@ const EXAMPLES: &[(&str, &[&str])] = &[
 
 /// The whole command line.
 pub(crate) fn command() -> Command {
-    dressed(Cli::command(), "")
+    let root = dressed(Cli::command().styles(STYLES), "");
+    let template = groups::template(&root, &examples_section(""));
+    root.help_template(template)
+}
+
+/// Returns the examples of a command, such as `"secret get"`.
+pub(super) fn examples(words: &str) -> &'static [&'static str] {
+    EXAMPLES.iter().find(|(of, _)| *of == words).map_or(&[], |(_, lines)| lines)
 }
 
 fn dressed(command: Command, words: &str) -> Command {
-    let command = command.help_template(TEMPLATE).mut_args(completed);
-    let command = match EXAMPLES.iter().find(|(of, _)| *of == words) {
-        Some((_, lines)) => command.after_help(format!("Examples:\n  {}", lines.join("\n  "))),
-        None => command,
-    };
+    let template = TEMPLATE.replace("{examples}", &examples_section(words));
+    // The connection options are the main subject of `login`.
+    let command = command.help_template(template).mut_args(|argument| {
+        let argument = completed(argument);
+        if words != "login" && is_connection_detail(&argument) { argument.hide_short_help(true) } else { argument }
+    });
     command.mut_subcommands(|command| {
         let words = format!("{words} {}", command.get_name());
         dressed(command, words.trim_start())
     })
+}
+
+/// Formats examples for a help template. clap would wrap them as `after_help`, and they could no longer be pasted.
+fn examples_section(words: &str) -> String {
+    let header = *STYLES.get_header();
+    match examples(words) {
+        [] => String::new(),
+        lines => format!("\n\n{header}Examples:{header:#}\n  {}", lines.join("\n  ")),
+    }
+}
+
+/// Returns whether an option usually comes from the environment or from a saved cluster, so that `-h` can omit it.
+fn is_connection_detail(argument: &Arg) -> bool {
+    argument.get_help_heading() == Some(HEADING) && !matches!(argument.get_id().as_str(), "cluster" | "output")
 }
 
 /// Lets shells complete what only the cluster or the user's files know.
@@ -236,6 +337,38 @@ mod tests {
         assert!(place("Examples:") < place("Options:") && place("--field") < place("Connection and output:"));
         for last in ["--cluster", "--endpoints", "--region", "--output"] {
             assert!(place(last) > place("Connection and output:"), "{last}");
+        }
+    }
+
+    /// Returns the output of `conclave WORDS FLAG` on a terminal with 60 columns.
+    fn narrow_help(words: &str, flag: &str) -> clap::builder::StyledStr {
+        let line = ["conclave"].into_iter().chain(words.split_whitespace()).chain([flag]);
+        command().term_width(60).try_get_matches_from(line).unwrap_err().render()
+    }
+
+    #[test]
+    fn short_help_omits_connection_details() {
+        let help = narrow_help("secret get", "-h").to_string();
+        assert!(help.contains("--cluster <") && !help.contains("--endpoints <"), "{help}");
+        assert!(narrow_help("login", "-h").to_string().contains("--endpoints <"));
+    }
+
+    #[test]
+    fn descriptions_are_wrapped_and_examples_are_not() {
+        let help = narrow_help("secret get", "--help").to_string();
+        let (_, options) = help.split_once("Options:").unwrap();
+        assert!(options.lines().all(|line| line.trim_end().chars().count() <= 60), "{help}");
+        for words in ["", "secret create", "secret rotate", "backup schedule set"] {
+            let help = narrow_help(words, "--help").to_string();
+            assert!(examples(words).iter().all(|example| help.contains(example)), "{help}");
+        }
+    }
+
+    #[test]
+    fn colours_are_removed_from_plain_output() {
+        for words in ["", "secret get"] {
+            let help = narrow_help(words, "--help");
+            assert!(help.ansi().to_string().contains("\x1b[32m") && !help.to_string().contains('\x1b'), "{help}");
         }
     }
 }

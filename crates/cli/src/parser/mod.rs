@@ -1,8 +1,14 @@
 //! The top-level command line. The arguments of each command are defined in [`crate::commands`].
 
 pub(crate) mod aliases;
+mod groups;
 pub(crate) mod help;
+pub(crate) mod man;
+#[cfg(test)]
+mod reference;
 pub(crate) mod values;
+
+use std::path::PathBuf;
 
 use clap::{Parser, Subcommand};
 use clap_complete::Shell;
@@ -113,6 +119,12 @@ pub(crate) enum Command {
     Completions {
         /// The shell.
         shell: Shell,
+    },
+    /// Write the man pages into a directory, for packaging.
+    #[command(hide = true)]
+    ManPages {
+        /// The output directory.
+        dir: PathBuf,
     },
     /// Loads the library of a token for the process that has started it, and answers on its pipes.
     #[command(name = PKCS11_HELPER, hide = true)]

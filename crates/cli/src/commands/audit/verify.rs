@@ -47,7 +47,7 @@ pub(crate) struct VerifyArgs {
     /// The configuration of a node, whose keyring opens the copy.
     #[arg(long, value_name = "FILE", requires = "offline")]
     pub(crate) config: Option<PathBuf>,
-    /// A new file for the records in the clear, in the form of `deploy/audit-format.md`.
+    /// A new file for the records in the clear, in the form of `deploy/docs/reference/audit-format.md`.
     #[arg(long, value_name = "FILE", requires = "offline")]
     pub(crate) extract: Option<PathBuf>,
     /// Exit 0 if the only missing records are those that a restore has recorded as lost.

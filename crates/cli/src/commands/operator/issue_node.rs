@@ -321,7 +321,7 @@ fn remember(operator: &OperatorDir, options: &NodeOptions) -> anyhow::Result<()>
 fn was_removed(id: NodeId) -> String {
     format!(
         "the id {id} was removed from the cluster, which refuses it for good. Choose a new id, and leave --reissue out: \
-         \"Replace a node\" in deploy/README.md has each step"
+         \"Replace a node\" in deploy/docs/operations/membership.md has each step"
     )
 }
 
