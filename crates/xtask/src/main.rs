@@ -6,6 +6,7 @@
 mod bench;
 mod ci;
 mod dist;
+mod markdown;
 mod previous_release;
 mod prove;
 mod provision;

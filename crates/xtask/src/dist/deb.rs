@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 
+use super::documentation;
 use crate::step::{Step, root};
 
 /// Files of the repository, and their places in the package.
@@ -43,6 +44,7 @@ pub(super) fn build(program: &Path, date: &str, out: &Path) -> Result<()> {
     fs::write(place(&tree, "DEBIAN/control")?, control(program, date)?)?;
 
     Step::new("modes", "chmod").args(["--recursive", "a-s,u=rwX,go=rX"]).args([&tree]).run()?;
+    documentation::archive(&tree.join("usr"), date, out)?;
     for directory in PRIVATE {
         fs::set_permissions(tree.join(directory), Permissions::from_mode(0o700))?;
     }
@@ -66,11 +68,7 @@ fn fill(tree: &Path, program: &Path) -> Result<()> {
         let script = output(Step::new("completions", program).args(["completions", shell]))?;
         fs::write(place(tree, packed)?, script + "\n")?;
     }
-    // Links between the pages need their folders.
-    Step::new("pages", "sh")
-        .args(["-c", "cp --parents README.md deploy/*.md deploy/*.png deploy/observability/* proto/*.md \"$0\""])
-        .args([tree.join("usr/share/doc/conclave")])
-        .run()
+    documentation::install(program, &tree.join("usr"))
 }
 
 /// Writes the changelog that Debian policy requires, with one entry for this build.

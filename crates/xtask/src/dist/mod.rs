@@ -3,6 +3,7 @@
 //! Equal sources make equal files if the same tools build them in the same folder.
 
 mod deb;
+mod documentation;
 
 use std::env;
 use std::fs;
@@ -26,7 +27,7 @@ pub(crate) struct DistArgs {
     out: Option<PathBuf>,
 }
 
-/// Writes the stripped program, its symbols, the package and the checksums of all three.
+/// Writes the stripped program, its symbols, the package, the documentation archive and their checksums.
 pub(crate) fn run(args: &DistArgs) -> Result<()> {
     let date = date()?;
     let binary = match &args.binary {

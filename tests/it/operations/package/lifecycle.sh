@@ -8,6 +8,21 @@ test "$(stat --format='%U:%G %a' /var/log/conclave)" = 'conclave:conclave 750'
 zcat /usr/share/doc/conclave/changelog.gz | grep '^conclave ('
 grep /usr/share/common-licenses/Apache-2.0 /usr/share/doc/conclave/copyright
 
+# The package and the archive both contain the man pages and the manual, whose relative links resolve.
+mkdir /unpacked
+tar -xf /first/conclave-docs.tar.gz -C /unpacked
+for prefix in /usr /unpacked; do
+    zgrep -q '^.SH SUBCOMMANDS' $prefix/share/man/man1/conclave.1.gz
+    zgrep -q '^.SH EXAMPLES' $prefix/share/man/man1/conclave-secret-get.1.gz
+    test -s $prefix/share/doc/conclave/deploy/docs/README.md
+    find $prefix/share/doc/conclave -name '*.md' > pages
+    sh -eu -c 'while read -r page; do
+        for link in $(sed "/^ *\`\`\`/,/^ *\`\`\`/d" "$page" | grep -o "]([^)#]*" | cut -c 3- | grep -v ://); do
+            test -e "${page%/*}/$link" || { echo "$page: broken link to $link"; exit 1; }
+        done
+    done' < pages
+done
+
 # A user without root tries it.
 useradd --home-dir /anna --create-home anna
 setpriv --reuid=anna --regid=anna --init-groups --reset-env sh -eux -c '

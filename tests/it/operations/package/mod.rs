@@ -40,7 +40,7 @@ fn equal_programs_make_equal_packages() {
         fs::read_to_string(out.join("SHA256SUMS")).unwrap()
     };
     let first = sums("first");
-    assert!(first.lines().count() == 3 && first.contains("+20231114.221320_"), "{first}");
+    assert!(first.lines().count() == 4 && first.contains("+20231114.221320_"), "{first}");
     assert_eq!(first, sums("second"));
 }
 
