@@ -273,7 +273,8 @@ fn is_proved_without_the_cluster(cluster: &Cluster, node: &Node, other: &Node) -
     let proved = verify("copy", "runs")?;
     assert!(proved.starts_with(&format!("node {}: records ", node.id)), "{proved}");
 
-    let manual = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/audit-format.md"))?;
+    let manual =
+        fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/docs/reference/audit-format.md"))?;
     let (_, program) = manual.split_once("```python\n").context("the manual has no example")?;
     let program = program.split("```").next().unwrap_or_default();
     assert!(program.lines().count() <= 30, "the manual promises a short program");

@@ -30,7 +30,7 @@ impl Rsyslog {
     fn start(home: &Path, port: u16) -> Self {
         let root = tool("rsyslog").unwrap();
         let libraries = root.join(format!("usr/lib/{}-linux-gnu", std::env::consts::ARCH));
-        let config = example("deploy/audit-sinks.md", "rsyslog", "text")
+        let config = example("deploy/docs/operations/audit-sinks.md", "rsyslog", "text")
             .replace("/etc/rsyslog.d/tls", &home.display().to_string())
             .replace("/var/log", &home.display().to_string())
             .replace("port=\"6514\"", &format!("address=\"127.0.0.1\" port=\"{port}\""));

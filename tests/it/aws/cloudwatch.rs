@@ -90,7 +90,7 @@ fn shell(cluster: &Cluster, commands: &str) -> testkit::Finished {
 
 /// The commands below a heading of the page on alarms.
 fn commands_of(heading: &str) -> String {
-    let page = fs::read_to_string(source_root().join("deploy/watch.md")).unwrap();
+    let page = fs::read_to_string(source_root().join("deploy/docs/guides/alarms.md")).unwrap();
     let (_, section) = page.split_once(&format!("\n## {heading}\n")).unwrap();
     section.split_once("```sh\n").unwrap().1.split_once("```").unwrap().0.to_owned()
 }
@@ -154,9 +154,9 @@ fn clients_of_aws_drive_metrics_alarms_topics_and_logs() {
 fn the_commands_of_the_page_lead_to_an_e_mail_and_to_a_webhook() {
     let receivers = Receivers::start();
     let cluster = receivers.cluster(1);
-    let recipe = commands_of("A read of a deleted secret")
+    let recipe = commands_of("Alarm on audit events")
         .replace("https://hooks.example.com/conclave", &(receivers.webhook() + "/flaky"));
-    shell(&cluster, &(commands_of("An e-mail when a read is denied") + &recipe)).success().unwrap();
+    shell(&cluster, &(commands_of("Send an email when a request is denied") + &recipe)).success().unwrap();
     let reads = "
         aws secretsmanager create-secret --name old --secret-string value
         aws secretsmanager delete-secret --secret-id old

@@ -7,8 +7,9 @@ mod markdown;
 mod overrides;
 mod shell;
 
+use std::collections::BTreeSet;
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use regex::Regex;
 use serde_json::Value;
@@ -16,7 +17,7 @@ use testkit::provision::source_root;
 use testkit::{Cluster, Program, Provision};
 
 use markdown::{Block, Command, blocks};
-use overrides::{GUIDE, Left, Page, README};
+use overrides::{EXCLUDED, GUIDE, Left, Page, README};
 use shell::Ended;
 
 use crate::support::languages::Languages;
@@ -32,13 +33,39 @@ fn the_examples_of_the_readme_run() {
     // The folders that the page gives to its two clusters.
     let places =
         [("/tmp/conclave-dev-x1Y2z3", dir.to_string()), ("/tmp/c ", format!("{dir} ")), ("/tmp/c/", format!("{dir}/"))];
-    README.run(|command| places.iter().fold(command.to_owned(), |text, (shown, real)| text.replace(shown, real)));
+    run_pages(README, |command| {
+        places.iter().fold(command.to_owned(), |text, (shown, real)| text.replace(shown, real))
+    });
 }
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
 fn the_examples_of_the_operators_guide_run() {
-    GUIDE.run(str::to_owned);
+    run_pages(GUIDE, str::to_owned);
+}
+
+#[test]
+fn overrides_match_the_pages() {
+    for page in README.iter().chain(GUIDE) {
+        page.commands_to_run(&read_blocks(page.path));
+    }
+}
+
+#[test]
+fn every_page_with_commands_is_run_or_excluded() {
+    let listed = README.iter().chain(GUIDE).map(|page| page.path).chain(EXCLUDED.iter().map(|(path, _)| *path));
+    let listed: BTreeSet<PathBuf> = listed.map(PathBuf::from).collect();
+    let (mut found, mut pending) = (BTreeSet::new(), vec![PathBuf::from("README.md"), PathBuf::from("deploy/docs")]);
+    while let Some(path) = pending.pop() {
+        if let Ok(entries) = fs::read_dir(source_root().join(&path)) {
+            pending.extend(entries.map(|entry| path.join(entry.unwrap().file_name())));
+        } else if path.extension().is_some_and(|extension| extension == "md")
+            && read_blocks(&path).iter().any(|block| block.language == "console")
+        {
+            found.insert(path);
+        }
+    }
+    assert_eq!(found, listed, "list each page that shows commands in overrides.rs");
 }
 
 /// Languages of the programs that the pages on gRPC show, with the ends of their files' names.
@@ -51,9 +78,9 @@ fn programs_for_several_nodes_read_a_secret_while_one_is_down() {
     cluster.conclave(["secret", "create", "db"]).stdin("hunter2").run().unwrap().success().unwrap();
     let languages = Languages::generate(&cluster).unwrap();
     let folder = tempfile::tempdir().unwrap();
-    let page = fs::read_to_string(source_root().join("proto/several-nodes.md")).unwrap();
+    let blocks = read_blocks("deploy/docs/guides/grpc.md");
     let mut programs = Vec::new();
-    for block in blocks(&page) {
+    for block in blocks.iter().filter(|block| block.heading == "Example clients") {
         let Some((_, end)) = LANGUAGES.iter().find(|(language, _)| *language == block.language) else { continue };
         let source = folder.path().join(format!("get_secret.{end}"));
         fs::write(&source, &block.text).unwrap();
@@ -70,7 +97,7 @@ fn programs_for_several_nodes_read_a_secret_while_one_is_down() {
 /// Runs the commands below these headings of a page in one shell, each as `adapt` has it. All of them must succeed.
 pub(crate) fn follow(path: &str, headings: &[&str], bash: Program, adapt: impl Fn(&str) -> String) {
     let results = tempfile::tempdir().unwrap();
-    let blocks = blocks(&fs::read_to_string(source_root().join(path)).unwrap());
+    let blocks = read_blocks(path);
     let here = blocks.iter().filter(|block| block.language == "console" && headings.contains(&block.heading.as_str()));
     let scripts: Vec<String> = here.flat_map(Block::commands).map(|command| adapt(&command.text)).collect();
     assert!(!scripts.is_empty(), "{path} has no commands below {headings:?}");
@@ -81,32 +108,46 @@ pub(crate) fn follow(path: &str, headings: &[&str], bash: Program, adapt: impl F
 
 /// The first block in a language below a heading of a page.
 pub(crate) fn example(path: &str, heading: &str, language: &str) -> String {
-    let blocks = blocks(&fs::read_to_string(source_root().join(path)).unwrap());
+    let blocks = read_blocks(path);
     let found = blocks.into_iter().find(|block| block.heading == heading && block.language == language);
     found.unwrap_or_else(|| panic!("{path} has no {language} below {heading:?}")).text
 }
 
-impl Page {
-    /// Runs the commands of the page, each as `adapt` has it, and compares what they say with what the page shows.
-    fn run(&self, adapt: impl Fn(&str) -> String) {
-        let (home, results) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-        let blocks = blocks(&fs::read_to_string(source_root().join(self.path)).unwrap());
-        blocks.iter().for_each(|block| show(block, home.path()));
+fn read_blocks(path: impl AsRef<Path>) -> Vec<Block> {
+    blocks(&fs::read_to_string(source_root().join(path)).unwrap())
+}
 
+/// Runs the commands of `pages` in one shell, each rewritten by `adapt`, and compares their output with the pages.
+fn run_pages(pages: &[Page], adapt: impl Fn(&str) -> String) {
+    let (home, results) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let mut run: Vec<(&Page, Command)> = Vec::new();
+    for page in pages {
+        let blocks = read_blocks(page.path);
+        blocks.iter().for_each(|block| show(block, home.path()));
+        run.extend(page.commands_to_run(&blocks).into_iter().map(|command| (page, command)));
+    }
+    let script = |(page, command): &(&Page, Command)| {
+        let before = page.before.iter().find(|(next, _)| *next == command.plain).map_or("", |(_, step)| *step);
+        adapt(&format!("{before}\n{}", command.text))
+    };
+    let scripts: Vec<String> = run.iter().map(script).collect();
+
+    let ended = shell::run(bash(home.path()), results.path(), &scripts).unwrap();
+    let failures = run.iter().zip(&ended).filter_map(|((page, command), ended)| {
+        page.fault(command, ended).map(|failure| format!("{}: {failure}", page.path))
+    });
+    let failures: Vec<String> = failures.collect();
+    assert!(failures.is_empty(), "{} examples failed:\n{}", failures.len(), failures.join("\n"));
+}
+
+impl Page {
+    /// Returns the commands that are not skipped. Panics if an override matches no command on the page.
+    fn commands_to_run(&self, blocks: &[Block]) -> Vec<Command> {
         let examples = blocks.iter().filter(|block| block.language == "console");
         let examples = examples.flat_map(|block| block.commands().into_iter().map(move |command| (block, command)));
         let (left, run): (Vec<_>, Vec<_>) = examples.partition(|(block, command)| self.leaves(block, command));
         self.lists_are_true(&left, &run);
-        let script = |(_, command): &(&Block, Command)| {
-            let before = self.before.iter().find(|(next, _)| *next == command.plain).map_or("", |(_, step)| *step);
-            format!("{before}\n{}", adapt(&command.text))
-        };
-        let scripts: Vec<String> = run.iter().map(script).collect();
-
-        let ended = shell::run(bash(home.path()), results.path(), &scripts).unwrap();
-        let wrong = run.iter().zip(&ended).filter_map(|((_, command), ended)| self.fault(command, ended));
-        let wrong: Vec<String> = wrong.collect();
-        assert!(wrong.is_empty(), "{}: {} examples do not work:\n{}", self.path, wrong.len(), wrong.join("\n"));
+        run.into_iter().map(|(_, command)| command).collect()
     }
 
     fn leaves(&self, block: &Block, command: &Command) -> bool {

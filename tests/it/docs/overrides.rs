@@ -18,94 +18,136 @@ pub(super) struct Page {
     pub(super) before: &'static [(&'static str, &'static str)],
 }
 
-pub(super) const README: Page = Page {
-    path: "README.md",
-    left: &[
-        Left { heading: "Conclave", why: "the test has started a cluster", commands: &["cargo run --release -- dev"] },
-        Left {
-            heading: "Install the package",
-            why: "it needs root; `operations/package/mod.rs` installs one in a Debian of its own",
-            commands: &["sudo apt install ./conclave_*.deb", "conclave dev"],
-        },
-        Left {
-            heading: "Use the `conclave` command",
-            why: "the program is built, and on the search path",
-            commands: &["cargo build --release && PATH=$PWD/target/release:$PATH"],
-        },
-        Left {
-            heading: "Ask for a second factor, and give roles instead of keys",
+impl Page {
+    const fn new(path: &'static str) -> Self {
+        Self { path, left: &[], refused: &[], before: &[] }
+    }
+}
+
+/// Pages that run against a development cluster, in this order. Later pages use the quickstart's secret.
+pub(super) const README: &[Page] = &[
+    Page {
+        left: &[Left {
+            heading: "Conclave",
+            why: "the test has started a cluster",
+            commands: &["cargo run --release -- dev"],
+        }],
+        ..Page::new("README.md")
+    },
+    Page {
+        left: &[Left {
+            heading: "Start a cluster",
+            why: "the test has started a cluster",
+            commands: &["conclave dev --data-dir /tmp/c"],
+        }],
+        ..Page::new("deploy/docs/getting-started/quickstart.md")
+    },
+    Page {
+        before: &[
+            // The quickstart has just restarted the node that the SDK connects to.
+            ("python my_program.py", "until aws secretsmanager list-secrets > /dev/null 2>&1; do sleep 0.2; done"),
+        ],
+        ..Page::new("deploy/docs/getting-started/clients.md")
+    },
+    Page::new("deploy/docs/guides/secrets.md"),
+    Page {
+        refused: &[("aws secretsmanager get-secret-value --secret-id app/token", "DecryptionFailure")],
+        ..Page::new("deploy/docs/guides/keys.md")
+    },
+    Page {
+        left: &[Left {
+            heading: "Require MFA",
             why: "they need the codes of a telephone; `aws/sts.rs` computes some",
             commands: &[
                 "conclave iam mfa enable --user-name anna",
                 "AWS_ACCESS_KEY_ID=$ID AWS_SECRET_ACCESS_KEY=$SECRET aws sts get-session-token \
                  --serial-number arn:aws:iam::123456789012:mfa/anna --token-code 123456",
             ],
-        },
-        Left {
-            heading: "Rotate passwords",
+        }],
+        refused: &[(
+            "AWS_ACCESS_KEY_ID=$ID AWS_SECRET_ACCESS_KEY=$SECRET python my_program.py",
+            "AccessDeniedException",
+        )],
+        before: &[(
+            "conclave operator issue-client --dir operator --uri spiffe://corp/billing --out billing",
+            "ln -s /tmp/c/operator operator",
+        )],
+        ..Page::new("deploy/docs/guides/access-control.md")
+    },
+    Page {
+        left: &[Left {
+            heading: "Rotate a database password",
             why: "the database is invented; `rotation/rotators.rs` has real ones",
             commands: &[
                 "aws secretsmanager rotate-secret --secret-id prod/app --rotation-rules AutomaticallyAfterDays=30 \
                  --rotation-lambda-arn arn:aws:lambda:us-east-1:123456789012:function:pg",
                 "conclave secret rotation prod/app",
             ],
-        },
-        Left {
-            heading: "Try to break it",
-            why: "the test has started a cluster",
-            commands: &["conclave dev --data-dir /tmp/c"],
-        },
-    ],
-    refused: &[
-        ("aws secretsmanager get-secret-value --secret-id app/token", "DecryptionFailure"),
-        ("AWS_ACCESS_KEY_ID=$ID AWS_SECRET_ACCESS_KEY=$SECRET python my_program.py", "AccessDeniedException"),
-    ],
-    before: &[],
-};
+        }],
+        ..Page::new("deploy/docs/guides/rotation.md")
+    },
+];
 
-pub(super) const GUIDE: Page = Page {
-    path: "deploy/README.md",
-    left: &[
-        Left {
-            heading: "3. Install the nodes",
-            why: "they need root and systemd; `operations/package/mod.rs` has most of them",
-            commands: &[
-                "apt install ./conclave_*.deb",
-                "cp -rT node1 /etc/conclave && mv /etc/conclave/data /var/lib/conclave/data && rm -r node1",
-                "chown -R conclave:conclave /etc/conclave /var/lib/conclave",
-                "runuser -u conclave -- conclave server --config /etc/conclave/conclave.toml --check",
-                "systemctl enable --now conclave",
-                "useradd --system --home-dir /var/lib/conclave --shell /usr/sbin/nologin conclave",
-                "install -d -m 700 /etc/conclave /var/lib/conclave",
-                "install -m 755 conclave /usr/bin/conclave",
-                "install -m 644 conclave.service /etc/systemd/system/ && systemctl daemon-reload",
-            ],
-        },
-        Left {
-            heading: "4. Put the nodes together",
-            why: "the nodes are on other machines",
-            commands: &[
-                ". operator/env",
-                "conclave cluster add-node 2 --peer-addr node2.example.com:7401 --client-addr node2.example.com:7400",
-                "conclave cluster add-node 3 --peer-addr node3.example.com:7401 --client-addr node3.example.com:7400",
-                "conclave cluster status",
-                "aws secretsmanager list-secrets",
-            ],
-        },
-        Left {
-            heading: "Try it on one machine",
-            why: "the examples below use these nodes, which end with the shell",
-            commands: &["kill %1 %2 %3"],
-        },
-        Left {
-            heading: "Ports and probes",
-            why: "grpcurl may not be here; the tests of the crate `grpc` ask for reflection",
-            commands: &[
-                "grpcurl -cacert $CONCLAVE_CA -cert $CONCLAVE_CERT -key $CONCLAVE_KEY node1.example.com:7400 list",
-            ],
-        },
-        Left {
-            heading: "Upgrade the nodes",
+/// Pages that run against the cluster that the installation page creates, in this order.
+pub(super) const GUIDE: &[Page] = &[
+    Page {
+        left: &[
+            Left {
+                heading: "Build from source",
+                why: "the program is built, and on the search path",
+                commands: &["cargo build --release && PATH=$PWD/target/release:$PATH"],
+            },
+            Left {
+                heading: "Install on Debian or Ubuntu",
+                why: "it needs root; `operations/package/mod.rs` installs one in a Debian of its own",
+                commands: &["sudo apt install ./conclave_*.deb"],
+            },
+            Left {
+                heading: "Install on other distributions",
+                why: "they need root and systemd; `operations/package/mod.rs` has most of them",
+                commands: &[
+                    "useradd --system --home-dir /var/lib/conclave --shell /usr/sbin/nologin conclave",
+                    "install -d -m 700 /etc/conclave /var/lib/conclave",
+                    "install -m 755 conclave /usr/bin/conclave",
+                    "install -m 644 conclave.service /etc/systemd/system/ && systemctl daemon-reload",
+                ],
+            },
+            Left {
+                heading: "3. Start the nodes",
+                why: "they need root and systemd; `operations/package/mod.rs` has most of them",
+                commands: &[
+                    "cp -rT node1 /etc/conclave && mv /etc/conclave/data /var/lib/conclave/data && rm -r node1",
+                    "chown -R conclave:conclave /etc/conclave /var/lib/conclave",
+                    "runuser -u conclave -- conclave server --config /etc/conclave/conclave.toml --check",
+                    "systemctl enable --now conclave",
+                ],
+            },
+            Left {
+                heading: "4. Add the other nodes",
+                why: "the nodes are on other machines",
+                commands: &[
+                    ". operator/env",
+                    "conclave cluster add-node 2 --peer-addr node2.example.com:7401 --client-addr node2.example.com:7400",
+                    "conclave cluster add-node 3 --peer-addr node3.example.com:7401 --client-addr node3.example.com:7400",
+                    "conclave cluster status",
+                    "aws secretsmanager list-secrets",
+                ],
+            },
+            Left {
+                heading: "Practice on one machine",
+                why: "the examples below use these nodes, which end with the shell",
+                commands: &["kill %1 %2 %3"],
+            },
+        ],
+        before: &[(
+            "conclave operator init --dir operator --account-id 123456789012",
+            "mkdir one-machine && cd one-machine",
+        )],
+        ..Page::new("deploy/docs/getting-started/install.md")
+    },
+    Page {
+        left: &[Left {
+            heading: "Perform a rolling upgrade",
             why: "the node is on another machine",
             commands: &[
                 "apt install ./conclave_*.deb",
@@ -114,8 +156,11 @@ pub(super) const GUIDE: Page = Page {
                 "until curl -fsS --cacert /etc/conclave/tls/client-ca.pem https://node2.example.com:7400/readyz; \
                  do sleep 1; done",
             ],
-        },
-        Left {
+        }],
+        ..Page::new("deploy/docs/operations/upgrades.md")
+    },
+    Page {
+        left: &[Left {
             heading: "Replace a node",
             why: "they need other machines, root and systemd, and the examples below need the node",
             commands: &[
@@ -132,102 +177,105 @@ pub(super) const GUIDE: Page = Page {
                 "systemctl start conclave",
                 "conclave cluster add-node 4 --peer-addr node3.example.com:7401 --client-addr node3.example.com:7400",
             ],
-        },
-        Left {
-            heading: "Other host names",
-            why: "it needs root",
-            commands: &[
-                "cp -r renewed2/tls /etc/conclave/ && rm -r renewed2 && chown -R conclave:conclave /etc/conclave/tls",
-            ],
-        },
-        Left {
-            heading: "Authorities of clients",
-            why: "the authorities are invented; the tests of the crate `service` have some",
-            commands: &["conclave cluster client-ca add next-ca.pem", "conclave cluster client-ca remove old-ca.pem"],
-        },
-        Left {
-            heading: "The seal",
-            why: "the cluster has no such provider; `seal/` has clusters with each",
-            commands: &["conclave operator unseal --with-passphrase", "conclave operator unseal --with-shares"],
-        },
-        Left {
-            heading: "Change the providers and the keys",
-            why: "people type passphrases, shares and ids, or a module is missing; `seal/` has tests of each",
-            commands: &[
-                "conclave operator provider add keyfile",
-                "conclave operator provider add pkcs11 --create-key",
-                "conclave operator provider verify --with-shares",
-                "conclave operator provider remove ID",
-                "conclave operator rotate-root --with-shares",
-                "conclave operator rekey --shares 7 --threshold 4 --with-shares",
-                "conclave operator provider add passphrase",
-                "conclave operator provider remove OLD --with-passphrase",
-                "conclave operator provider add keyfile --with-passphrase",
-                "conclave operator provider remove PASSPHRASE",
-            ],
-        },
-        Left {
-            heading: "Files of a cluster",
-            why: "they need root and systemd",
-            commands: &[
-                "install -d -m 700 /etc/credstore.encrypted",
-                "systemd-creds encrypt --name=root.keyfile /etc/conclave/root.keyfile \
-                 /etc/credstore.encrypted/root.keyfile",
-                "shred -u /etc/conclave/root.keyfile",
-            ],
-        },
-        Left {
-            heading: "Pods without keys",
-            why: "they need a cluster of Kubernetes; `clients/kubernetes/mod.rs` has one",
-            commands: &[
-                "ISSUER=$(kubectl get --raw /.well-known/openid-configuration | jq -r .issuer)",
-                "kubectl get --raw /openid/v1/jwks > jwks.json",
-                "conclave iam oidc-provider create --url \"$ISSUER\" --client-id sts.amazonaws.com --jwks jwks.json",
-                "kubectl create configmap conclave-ca --namespace shop --from-file=client-ca.pem=\"$CONCLAVE_CA\"",
-            ],
-        },
-        Left {
-            heading: "Pods that were deleted",
-            why: "they need a cluster of Kubernetes; `clients/kubernetes/mod.rs` has one",
-            commands: &[
-                "PROVIDER=arn:aws:iam::123456789012:oidc-provider/kubernetes.default.svc.cluster.local",
-                "kubectl create serviceaccount conclave --namespace kube-system",
-                "kubectl create clusterrolebinding conclave --clusterrole system:auth-delegator --serviceaccount \
-                 kube-system:conclave",
-                "kubectl create token conclave --namespace kube-system --duration 8760h > conclave.token",
-                "kubectl config view --raw --minify -o \
-                 'jsonpath={.clusters[0].cluster.certificate-authority-data}' | base64 -d > k8s.pem",
-                "conclave iam oidc-provider review-tokens $PROVIDER --credential-file conclave.token --ca-file k8s.pem \
-                 --api-server \"$(kubectl config view --minify -o 'jsonpath={.clusters[0].cluster.server}')\"",
-                "conclave iam oidc-provider set-keys $PROVIDER",
-                "rm conclave.token",
-            ],
-        },
-        Left {
-            heading: "Several clusters of Kubernetes",
-            why: "they need a cluster of Kubernetes; `clients/kubernetes/mod.rs` has two",
-            commands: &[
-                "kubectl --context east get --raw /openid/v1/jwks > east.json",
-                "conclave iam oidc-provider create --url https://east.k8s.example --token-issuer \"$ISSUER\" \
-                 --client-id sts.amazonaws.com --jwks east.json",
-            ],
-        },
-    ],
-    refused: &[],
-    before: &[
-        ("conclave operator init --dir operator --account-id 123456789012", "mkdir one-machine && cd one-machine"),
-        // The nodes report their certificates within seconds.
-        (
-            "conclave cluster certificates",
-            "until [ $(conclave cluster certificates | grep -c 'renews itself') = 6 ]; do sleep 0.2; done",
-        ),
-        (
-            "conclave cluster authority rotate server --drop",
-            "while conclave cluster certificates | grep -q 'no new certificate yet'; do sleep 0.2; done",
-        ),
-        (
+        }],
+        ..Page::new("deploy/docs/operations/membership.md")
+    },
+    Page {
+        left: &[
+            Left {
+                heading: "Change a node's host names",
+                why: "it needs root",
+                commands: &[
+                    "cp -r renewed2/tls /etc/conclave/ && rm -r renewed2 && chown -R conclave:conclave /etc/conclave/tls",
+                ],
+            },
+            Left {
+                heading: "Change the trusted client CAs",
+                why: "the authorities are invented; the tests of the crate `service` have some",
+                commands: &[
+                    "conclave cluster client-ca add next-ca.pem",
+                    "conclave cluster client-ca remove old-ca.pem",
+                ],
+            },
+        ],
+        before: &[
+            // The nodes report their certificates within seconds.
+            (
+                "conclave cluster certificates",
+                "until [ $(conclave cluster certificates | grep -c 'renews itself') = 6 ]; do sleep 0.2; done",
+            ),
+            (
+                "conclave cluster authority rotate server --drop",
+                "while conclave cluster certificates | grep -q 'no new certificate yet'; do sleep 0.2; done",
+            ),
+        ],
+        ..Page::new("deploy/docs/operations/certificates.md")
+    },
+    Page::new("deploy/docs/reference/limits.md"),
+    Page {
+        left: &[
+            Left {
+                heading: "Unseal the cluster",
+                why: "the cluster has no such provider; `seal/` has clusters with each",
+                commands: &["conclave operator unseal --with-passphrase", "conclave operator unseal --with-shares"],
+            },
+            Left {
+                heading: "Protect the keyfile",
+                why: "they need root and systemd",
+                commands: &[
+                    "install -d -m 700 /etc/credstore.encrypted",
+                    "systemd-creds encrypt --name=root.keyfile /etc/conclave/root.keyfile \
+                     /etc/credstore.encrypted/root.keyfile",
+                    "shred -u /etc/conclave/root.keyfile",
+                ],
+            },
+            Left {
+                heading: "Manage providers",
+                why: "people type passphrases, shares and ids, or a module is missing; `seal/` has tests of each",
+                commands: &[
+                    "conclave operator provider add keyfile",
+                    "conclave operator provider add pkcs11 --create-key",
+                    "conclave operator provider verify --with-shares",
+                    "conclave operator provider remove ID",
+                ],
+            },
+            Left {
+                heading: "Replace the keyfile",
+                why: "people type passphrases, shares and ids, or a module is missing; `seal/` has tests of each",
+                commands: &[
+                    "conclave operator provider add passphrase",
+                    "conclave operator provider remove OLD --with-passphrase",
+                    "conclave operator provider add keyfile --with-passphrase",
+                    "conclave operator provider remove PASSPHRASE",
+                ],
+            },
+            Left {
+                heading: "Replace the shares",
+                why: "people type passphrases, shares and ids, or a module is missing; `seal/` has tests of each",
+                commands: &["conclave operator rekey --shares 7 --threshold 4 --with-shares"],
+            },
+            Left {
+                heading: "Rotate keys",
+                why: "people type passphrases, shares and ids, or a module is missing; `seal/` has tests of each",
+                commands: &["conclave operator rotate-root --with-shares"],
+            },
+        ],
+        before: &[(
             "conclave operator unseal",
             "for port in 7410 7420 7430; do until (echo > /dev/tcp/127.0.0.1/$port) 2> /dev/null; do sleep 0.2; done; done",
-        ),
-    ],
-};
+        )],
+        ..Page::new("deploy/docs/operations/sealing.md")
+    },
+];
+
+/// The remaining pages that show commands, each with the reason why it is in neither list.
+pub(super) const EXCLUDED: &[(&str, &str)] = &[
+    ("deploy/docs/guides/alarms.md", "`aws/cloudwatch.rs` runs the alarms; the usage report is an illustration"),
+    ("deploy/docs/guides/grpc.md", "it installs code generators; its example clients have their own test"),
+    ("deploy/docs/guides/kubernetes.md", "`clients/kubernetes/mod.rs` runs it against Kubernetes"),
+    ("deploy/docs/operations/audit.md", "its only command also runs from `guides/secrets.md`"),
+    (
+        "deploy/docs/operations/backup-restore.md",
+        "`operations/backup.rs` and `operations/restore.rs` run its procedures",
+    ),
+];

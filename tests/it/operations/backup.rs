@@ -35,7 +35,7 @@ const LARGE_FOR_PARTS: usize = 350;
 const NAME: &str = "canary-of-all-names";
 const VALUE: &str = "canary-of-all-values";
 /// The page whose steps are followed, and the file in them.
-const GUIDE: &str = "deploy/backups.md";
+const GUIDE: &str = "deploy/docs/operations/backup-restore.md";
 const BACKUP_OF_GUIDE: &str = "conclave-7f0c1c9e-e1-i48211907.backup";
 /// Time for one write.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(15);
@@ -208,9 +208,9 @@ async fn a_schedule_puts_backups_into_a_directory_of_the_nodes() {
         let shown = [("/mnt/backup", &*directory), (BACKUP_OF_GUIDE, "*.backup"), ("root.keyfile", &*keyfile)];
         shown.into_iter().fold(command.to_owned(), |text, (shown, real)| text.replace(shown, real))
     };
-    follow(GUIDE, &["Make a backup now", "Check a backup"], bash(), adapt);
+    follow(GUIDE, &["Create a backup", "Verify a backup"], bash(), adapt);
     cluster.conclave(["operator", "rotate-root"]).run().unwrap().success().unwrap();
-    follow(GUIDE, &["Check a backup", "After a change of keys"], bash(), adapt);
+    follow(GUIDE, &["Verify a backup", "Backups and key changes"], bash(), adapt);
     assert_eq!(check_all(&cluster, elsewhere.path()).unwrap(), 1);
 }
 

@@ -109,7 +109,8 @@ async fn the_text_is_clean_and_its_page_is_true(cluster: &Cluster, home: &Path) 
     let text = text.await.unwrap();
     program("promtool", home).args(["check", "metrics"]).stdin(text.clone()).run().unwrap().success().unwrap();
     assert!(!text.contains(CANARY) && !text.contains("arn:"), "{text}");
-    let first_cells = found(r"(?m)^\| (`[^|]*)\|", &file("README.md")).into_iter().collect::<String>();
+    let manual = fs::read_to_string(source_root().join("deploy/docs/operations/monitoring.md")).unwrap();
+    let first_cells = found(r"(?m)^\| (`[^|]*)\|", &manual).into_iter().collect::<String>();
     assert_eq!(found(r"`(\w+)`", &first_cells), found(r"# TYPE conclave_(\w+)", &text));
 }
 

@@ -29,7 +29,7 @@ const LARGE: usize = 20;
 const SHORTEST_INTERVAL: Duration = Duration::from_mins(1);
 const NAME: &str = "restore/db";
 /// The page whose steps are followed.
-const GUIDE: &str = "deploy/backups.md";
+const GUIDE: &str = "deploy/docs/operations/backup-restore.md";
 
 /// Credentials of a user, or of a session.
 struct Credentials {
@@ -145,7 +145,7 @@ async fn a_cluster_comes_back_and_what_has_ended_stays_ended() {
 
     // The steps of the guide take the newest backup.
     let mut node = Restored::new(&cluster);
-    node.follow(GUIDE, &["Restore the cluster"], place.path());
+    node.follow(GUIDE, &["Restore a cluster"], place.path());
     node.start();
     assert_eq!((get(&node, NAME).as_str(), &status(&node)["held"]), ("two", &Value::Bool(false)));
 }

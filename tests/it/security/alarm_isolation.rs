@@ -36,7 +36,7 @@ impl Fixture {
 
     /// Runs the manual's example, and returns whether it accepts a request as a message of `topic`.
     fn verifies(&self, request: &Received, topic: &str) -> bool {
-        let page = fs::read_to_string(source_root().join("deploy/watch.md")).unwrap();
+        let page = fs::read_to_string(source_root().join("deploy/docs/guides/alarms.md")).unwrap();
         let example = page.split_once("```python\n").unwrap().1.split_once("```").unwrap().0;
         let call = "import json, sys\nkey, topic, headers, body = sys.argv[1:]\n\
                     print(json.dumps(verify(key.encode(), topic, json.loads(headers), body.encode())))";

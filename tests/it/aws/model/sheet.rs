@@ -107,7 +107,9 @@ pub(super) fn compare(tables: &Tables, sheet: &str) -> Option<String> {
     let text = fs::read_to_string(&path).unwrap();
     let section = text.split_once(&begin).and_then(|(before, rest)| Some((before, rest.split_once(&end)?)));
     let Some((before, (committed, after))) = section else {
-        return Some(format!("proto/conformance.md has no section between {begin:?} and {end:?}"));
+        return Some(format!(
+            "deploy/docs/reference/aws-compatibility.md has no section between {begin:?} and {end:?}"
+        ));
     };
     let wanted = format!("\n{sheet}\n");
     if committed == wanted {
@@ -123,7 +125,7 @@ pub(super) fn compare(tables: &Tables, sheet: &str) -> Option<String> {
     let come = new.iter().filter(|line| !old.contains(line)).map(|line| format!("+ {line}"));
     let changes: Vec<String> = gone.chain(come).collect();
     Some(format!(
-        "the {} in proto/conformance.md is not that of this run; {REWRITE_VARIABLE}=1 cargo xtask test \
+        "the {} in deploy/docs/reference/aws-compatibility.md is not that of this run; {REWRITE_VARIABLE}=1 cargo xtask test \
          model:: writes it:\n{}",
         tables.sheet,
         changes.join("\n")
@@ -131,5 +133,5 @@ pub(super) fn compare(tables: &Tables, sheet: &str) -> Option<String> {
 }
 
 fn path() -> PathBuf {
-    source_root().join("proto/conformance.md")
+    source_root().join("deploy/docs/reference/aws-compatibility.md")
 }

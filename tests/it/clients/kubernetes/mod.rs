@@ -17,7 +17,7 @@ use testkit::{Cluster, PATIENCE, Program, tool, until_async};
 use self::api_server::{ApiServer, Kubectl};
 use crate::docs::{example, follow};
 
-const GUIDE: &str = "deploy/README.md";
+const GUIDE: &str = "deploy/docs/guides/kubernetes.md";
 /// The account on the page.
 const ACCOUNT: &str = "123456789012";
 const PROGRAM: &str = r#"
@@ -81,13 +81,13 @@ async fn pods_get_in_as_the_guide_says_and_stay_out_once_their_service_account_i
     }
     let site = Site { cluster: &cluster, account, programs: &programs, kubectl };
 
-    site.follow(&["Pods without keys", "Several clusters of Kubernetes"]);
+    site.follow(&["Set up pod authentication", "Connect multiple Kubernetes clusters"]);
     assert_eq!(run_pod(&site), "from a pod\n");
     assert_eq!(by_grpc(&site).await, "from a pod");
     // The other cluster signs for the same issuer and the same name.
     assert_eq!(site.assume("billing", &site.token("east")).await, "AccessDenied");
 
-    site.follow(&["Pods that were deleted"]);
+    site.follow(&["Reject tokens of deleted pods"]);
     let token = site.token("west");
     assert_eq!(site.assume("billing", &token).await, "");
     site.kubectl.run(&["delete", "serviceaccount", "billing", "--namespace", "shop"]);
@@ -102,7 +102,7 @@ async fn pods_get_in_as_the_guide_says_and_stay_out_once_their_service_account_i
 
 /// Makes the guide's pod, and runs its program with the environment and the files that a kubelet would give it.
 fn run_pod(site: &Site<'_>) -> String {
-    let pod = example(GUIDE, "Pods without keys", "yaml").replace(ACCOUNT, &site.account);
+    let pod = example(GUIDE, "Set up pod authentication", "yaml").replace(ACCOUNT, &site.account);
     site.kubectl.program(&["apply", "--filename", "-"]).stdin(pod).run().unwrap().success().unwrap();
     let pod: Value =
         serde_json::from_str(&site.kubectl.run(&["get", "pod", "billing", "--namespace", "shop", "-o", "json"]))
