@@ -185,7 +185,7 @@ const EXAMPLES: &[(&str, &[&str])] = &[
     (
         "operator issue-node",
         &[
-            "conclave operator issue-node --dir operator --id 1 --host node1.example.com --first \\\n      --install-dir /etc/conclave --out node1",
+            "conclave operator issue-node --dir operator --id 1 --host node1.example.com --first \\\n      --out node1 --install-dir /etc/conclave",
             "conclave operator issue-node --dir operator --id 2 --reissue --out renewed2",
         ],
     ),
