@@ -1,6 +1,6 @@
 //! The PKCS#11 provider against SoftHSM, a token in software: `cargo xtask test` provides it.
 //!
-//! `CONCLAVE_TEST_SOFTHSM` is the path of its library; each test makes a token of its own.
+//! `CONCLAVE_TEST_TOOLS` locates its library. Each test creates its own token.
 
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
@@ -68,13 +68,13 @@ impl SoftHsm {
     }
 
     fn config(&self, key: &str) -> Pkcs11Config {
-        let module =
-            std::env::var_os("CONCLAVE_TEST_SOFTHSM").expect("CONCLAVE_TEST_SOFTHSM is the library of SoftHSM");
+        let tools = std::env::var_os("CONCLAVE_TEST_TOOLS").expect("run the tests with `cargo xtask test`");
+        let module = fs::canonicalize(Path::new(&tools).join("softhsm")).expect("SoftHSM is installed");
         let configuration = self.configuration().to_str().unwrap().to_owned();
         Pkcs11Config {
             helper: env!("CARGO_BIN_EXE_pkcs11-helper").into(),
             helper_arguments: Vec::new(),
-            module: module.into(),
+            module,
             token: TOKEN.to_owned(),
             key: key.to_owned(),
             pin_file: self.path("pin"),

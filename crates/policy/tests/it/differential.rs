@@ -1,5 +1,5 @@
-//! The evaluator against the reference, on drawn policies and requests. `CONCLAVE_POLICY_CASES` sets how many, each of
-//! a seed of its own; a failure prints the seed, and `CONCLAVE_POLICY_SEED` replays it.
+//! The evaluator against the reference, on drawn policies and requests. `CONCLAVE_TEST_SCALE` multiplies the number of
+//! cases. A failure prints the `CONCLAVE_TEST_SEED` that reproduces it.
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
@@ -120,8 +120,8 @@ fn from_env(variable: &str) -> Option<u64> {
 
 #[test]
 fn the_evaluator_and_the_reference_agree() {
-    let first = from_env("CONCLAVE_POLICY_SEED").unwrap_or_else(|| RandomState::new().hash_one(0));
-    let cases = from_env("CONCLAVE_POLICY_CASES").unwrap_or(5_000);
+    let first = from_env("CONCLAVE_TEST_SEED").unwrap_or_else(|| RandomState::new().hash_one(0));
+    let cases = 5_000 * from_env("CONCLAVE_TEST_SCALE").unwrap_or(1);
     let mut outcomes: BTreeMap<(&str, &str), u64> = BTreeMap::new();
     for number in 0..cases {
         let seed = first.wrapping_add(number);
@@ -130,30 +130,28 @@ fn the_evaluator_and_the_reference_agree() {
         assert_eq!(
             evaluated, decided,
             "the evaluator (left) and the reference (right) differ on\n{case:#?}\n\
-             replay: CONCLAVE_POLICY_SEED={seed} CONCLAVE_POLICY_CASES=1 cargo nextest run -p policy differential",
+             replay: CONCLAVE_TEST_SEED={seed} cargo nextest run -p policy differential",
         );
         *outcomes.entry((evaluated.0, evaluated.1)).or_default() += 1;
     }
     println!("{cases} cases from seed {first}: {outcomes:#?}");
     // A generator that only meets denials would prove little.
-    if cases >= 5_000 {
-        for outcome in [
-            ("allow", "identity"),
-            ("allow", "resource"),
-            ("allow", "root"),
-            ("allow", "grant"),
-            ("explicit", "identity"),
-            ("explicit", "boundary"),
-            ("explicit", "session"),
-            ("explicit", "resource"),
-            ("explicit", "guardrail"),
-            ("implicit", "identity"),
-            ("implicit", "boundary"),
-            ("implicit", "session"),
-            ("implicit", "resource"),
-            ("implicit", "guardrail"),
-        ] {
-            assert!(outcomes.contains_key(&outcome), "{outcome:?} never came in {cases} cases from seed {first}");
-        }
+    for outcome in [
+        ("allow", "identity"),
+        ("allow", "resource"),
+        ("allow", "root"),
+        ("allow", "grant"),
+        ("explicit", "identity"),
+        ("explicit", "boundary"),
+        ("explicit", "session"),
+        ("explicit", "resource"),
+        ("explicit", "guardrail"),
+        ("implicit", "identity"),
+        ("implicit", "boundary"),
+        ("implicit", "session"),
+        ("implicit", "resource"),
+        ("implicit", "guardrail"),
+    ] {
+        assert!(outcomes.contains_key(&outcome), "{outcome:?} never came in {cases} cases from seed {first}");
     }
 }

@@ -1,13 +1,11 @@
 //! Fuzzing that runs wherever the tests run: documents of a corpus, damaged at random, a bounded number of times.
 //!
 //! `tests/fuzz/corpus/policy` holds one document a file; what once broke the parser belongs there.
-//! `CONCLAVE_POLICY_MUTATIONS` sets how many documents are made; a failure prints the seed, and `CONCLAVE_POLICY_SEED`
-//! replays it. For a run of a given time set `CONCLAVE_POLICY_FUZZ_SECONDS`.
+//! `CONCLAVE_TEST_SCALE` multiplies the number of cases. A failure prints the `CONCLAVE_TEST_SEED` that reproduces it.
 
 use std::hash::{BuildHasher, RandomState};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
-use std::time::{Duration, Instant};
 
 use fastrand::Rng;
 use policy::{Kind, Policy};
@@ -110,16 +108,15 @@ fn every_document_of_the_corpus_is_used_without_a_panic() {
 #[test]
 fn no_damaged_document_is_a_panic() {
     let corpus = corpus();
-    let first = from_env("CONCLAVE_POLICY_SEED").unwrap_or_else(|| RandomState::new().hash_one(0));
-    let until = from_env("CONCLAVE_POLICY_FUZZ_SECONDS").map(|seconds| Instant::now() + Duration::from_secs(seconds));
-    let most = from_env("CONCLAVE_POLICY_MUTATIONS").unwrap_or(if until.is_some() { u64::MAX } else { 5_000 });
+    let first = from_env("CONCLAVE_TEST_SEED").unwrap_or_else(|| RandomState::new().hash_one(0));
+    let most = 5_000 * from_env("CONCLAVE_TEST_SCALE").unwrap_or(1);
     let (mut made, mut read) = (0_u64, 0_u64);
-    while made < most && until.is_none_or(|until| Instant::now() < until) {
+    while made < most {
         let seed = first.wrapping_add(made);
         let text = mutated(&mut Rng::with_seed(seed), &corpus);
         if catch_unwind(AssertUnwindSafe(|| use_it(&text))).is_err() {
             panic!(
-                "{text:?}\nreplay: CONCLAVE_POLICY_SEED={seed} CONCLAVE_POLICY_MUTATIONS=1 \
+                "{text:?}\nreplay: CONCLAVE_TEST_SEED={seed} \
                  cargo nextest run -p policy no_damaged_document"
             );
         }
@@ -127,5 +124,5 @@ fn no_damaged_document_is_a_panic() {
         made += 1;
     }
     println!("{made} documents from seed {first}, {read} of them policies");
-    assert!(most < 1_000 || read > 0, "no damaged document is a policy any more, so that nothing was evaluated");
+    assert!(read > 0, "no damaged document is a policy any more, so that nothing was evaluated");
 }

@@ -10,11 +10,11 @@ use tokio::sync::watch;
 use crate::fixture::Served;
 use crate::mock_store::{Leads, STEPS, Secret};
 
-/// Rotations of one secret, unless `CONCLAVE_TEST_ROTATIONS` says more.
+/// Default number of rotations per secret.
 const ROTATIONS: usize = 3;
 
 pub(crate) fn rotations() -> usize {
-    std::env::var("CONCLAVE_TEST_ROTATIONS").map_or(ROTATIONS, |number| number.parse().unwrap())
+    testkit::scaled(ROTATIONS)
 }
 
 /// Logs in all the time with what the secret says, and says with which version it has.

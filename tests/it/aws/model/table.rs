@@ -56,7 +56,7 @@ const NOT_SERVED: &[(&str, &str)] = &[];
 
 const EXTERNAL: &str = "of secrets that a partner of AWS manages; AWS documents no rule for others";
 const ONE_KEY: &str =
-    "the secrets of this call are under the default key, which AWS leaves out; `keys.rs` shows others";
+    "the secrets of this call are under the default key, which AWS leaves out; `tests/it/aws/kms.rs` shows others";
 const ONE_POLICY: &str = "a secret has at most one policy, so there is no second page";
 const NO_CROSS_ACCOUNT: &str = "replication to other accounts is rejected; a resource policy shares a secret instead";
 const NO_ROTATION: &str = "rotations have tests of their own, over the gRPC front and the commands";

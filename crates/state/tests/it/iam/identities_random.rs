@@ -1,6 +1,5 @@
-//! Random histories of identities against a model that is too simple to be wrong. `CONCLAVE_STATE_CASES` sets how many;
-//! a failure prints the seed, and `CONCLAVE_STATE_SEED=<seed> cargo nextest run -p state identities_random` runs the
-//! same ones again.
+//! Random histories of identities against a model that is too simple to be wrong. `CONCLAVE_TEST_SCALE` multiplies the
+//! number of cases. A failure prints the `CONCLAVE_TEST_SEED` that reproduces it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, RandomState};
@@ -723,8 +722,8 @@ fn from_env<T: std::str::FromStr>(variable: &str) -> Option<T> {
 
 #[test]
 fn random_histories_of_identities_are_those_of_the_model() {
-    let cases = from_env("CONCLAVE_STATE_CASES").unwrap_or(40);
-    let seed: u64 = from_env("CONCLAVE_STATE_SEED").unwrap_or_else(|| RandomState::new().hash_one(0));
+    let cases = 40 * from_env::<u32>("CONCLAVE_TEST_SCALE").unwrap_or(1);
+    let seed: u64 = from_env("CONCLAVE_TEST_SEED").unwrap_or_else(|| RandomState::new().hash_one(0));
     let mut bytes = [0; 32];
     bytes[..8].copy_from_slice(&seed.to_le_bytes());
     let config = Config { cases, failure_persistence: None, ..Config::default() };
@@ -740,7 +739,7 @@ fn random_histories_of_identities_are_those_of_the_model() {
             TestError::Fail(_, steps) => format!("{steps:#?}"),
             TestError::Abort(_) => String::new(),
         };
-        panic!("{error}\n{steps}\nreplay: CONCLAVE_STATE_SEED={seed} cargo nextest run -p state identities_random");
+        panic!("{error}\n{steps}\nreplay: CONCLAVE_TEST_SEED={seed} cargo nextest run -p state identities_random");
     }
 }
 

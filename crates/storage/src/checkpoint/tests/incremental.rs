@@ -98,10 +98,9 @@ fn packs_are_bounded_and_a_large_record_is_one_of_its_own() {
     assert!(large > 0 && sizes.len() < 400, "{large} of {} packs", sizes.len());
 }
 
-/// Commands of each random life; `CONCLAVE_CHECKPOINT_COMMANDS` has another number.
+/// Number of commands in each random history, multiplied by `CONCLAVE_TEST_SCALE`.
 fn commands_of_a_life() -> usize {
-    let commands = std::env::var("CONCLAVE_CHECKPOINT_COMMANDS");
-    commands.map_or(1_000, |commands| commands.parse().expect("a number of commands"))
+    1_000 * std::env::var("CONCLAVE_TEST_SCALE").map_or(1, |scale| scale.parse::<usize>().expect("an integer scale"))
 }
 
 proptest! {

@@ -50,21 +50,20 @@ pub(super) fn next_call(random: &mut Random, model: &MemoryLog) -> Vec<Change> {
     }
 }
 
-/// Calls `run` with the seeds that the environment asks for: CONCLAVE_LOG_SEED, or the first CONCLAVE_LOG_RUNS.
+/// Calls `run` with `runs` consecutive seeds, starting at `CONCLAVE_TEST_SEED`. `CONCLAVE_TEST_SCALE` multiplies
+/// `runs`.
 pub(super) fn for_each_seed(test: &str, runs: u64, run: impl Fn(u64)) {
     struct Named<'a>(&'a str, u64);
     impl Drop for Named<'_> {
         fn drop(&mut self) {
             if std::thread::panicking() {
-                eprintln!("replay: CONCLAVE_LOG_SEED={} cargo nextest run -p storage {}", self.1, self.0);
+                eprintln!("replay: CONCLAVE_TEST_SEED={} cargo nextest run -p storage {}", self.1, self.0);
             }
         }
     }
     let number = |name: &str| env::var(name).ok().map(|value| value.parse::<u64>().unwrap());
-    let seeds = match number("CONCLAVE_LOG_SEED") {
-        Some(seed) => seed..seed + 1,
-        None => 0..number("CONCLAVE_LOG_RUNS").unwrap_or(runs),
-    };
+    let first = number("CONCLAVE_TEST_SEED").unwrap_or(0);
+    let seeds = first..first.saturating_add(runs * number("CONCLAVE_TEST_SCALE").unwrap_or(1));
     for seed in seeds {
         let _named = Named(test, seed);
         run(seed);

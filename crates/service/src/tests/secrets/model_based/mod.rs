@@ -8,12 +8,12 @@ use proptest::prelude::*;
 
 use self::history::{Action, Play, Versions};
 
-/// Number of histories: few by default, more by the environment.
-const HISTORIES: &str = "CONCLAVE_TEST_HISTORIES";
+/// Number of histories, multiplied by `CONCLAVE_TEST_SCALE`.
 const DEFAULT_HISTORIES: u32 = 100;
 
 fn histories() -> u32 {
-    std::env::var(HISTORIES).ok().and_then(|count| count.parse().ok()).unwrap_or(DEFAULT_HISTORIES)
+    DEFAULT_HISTORIES
+        * std::env::var("CONCLAVE_TEST_SCALE").map_or(1, |scale| scale.parse::<u32>().expect("an integer scale"))
 }
 
 fn play(actions: &[Action]) {
