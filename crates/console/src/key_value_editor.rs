@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use difference::Part;
+use diff::Part;
 use types::ApiError;
 
 use crate::form::{Fields, with_line_feeds};
@@ -24,13 +24,13 @@ pub(crate) fn object(form: &Fields, before: &str) -> Result<Part, ApiError> {
     match rows.len() {
         0 => Err(refused("Enter the value of the secret.")),
         count if keys.len() < count => Err(refused("Each row needs a unique key.")),
-        _ => Ok(difference::object(before, &rows)),
+        _ => Ok(diff::object(before, &rows)),
     }
 }
 
 /// The rows of a value; `None` unless a browser would send them back as they are.
 pub(crate) fn of(value: &str) -> Option<Vec<(String, Part)>> {
-    let members = difference::members(value)?;
+    let members = diff::members(value)?;
     let is_plain = |(key, text): &&(String, Part)| {
         !key.is_empty() && key.trim() == key && !key.contains(char::is_control) && !text.contains(['\r', '\0'])
     };

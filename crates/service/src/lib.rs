@@ -43,6 +43,7 @@ mod sts;
 #[cfg(test)]
 mod tests;
 
+pub use ::cloudwatch::{Prices, TrialKind};
 pub use admin::backups::{
     BackupPieces, BackupStatus, DescribeBackupsOutput, ListBackupsOutput, RecoverSecretOutput, RewrapBackupOutput,
 };
@@ -67,7 +68,6 @@ pub use console::{ConsolePlace, LoadSample, SessionTimes, SignIn, Visitor};
 pub use iam::policy_lint::policy_warnings;
 pub use key_service::ProviderKind;
 pub use kms::shredding::{KeyFate, KeyRemains, ShredStatus};
-pub use monitoring::{Prices, TrialKind};
 pub use operations::{Request, UseCases};
 pub use pipeline::audit::rotation_event::{RotationEvent, RotationEventKind};
 pub use pipeline::audit::{Counts, Ending, Record, Recorder, Totals, TracingRecorder, TurnedAway};

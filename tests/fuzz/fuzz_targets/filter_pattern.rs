@@ -1,4 +1,4 @@
 //! Filter patterns of CloudWatch Logs.
 #![no_main]
 
-libfuzzer_sys::fuzz_target!(|input: &[u8]| monitoring::fuzz::filter_pattern(input));
+libfuzzer_sys::fuzz_target!(|input: &[u8]| cloudwatch::fuzz::filter_pattern(input));

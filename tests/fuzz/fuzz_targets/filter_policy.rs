@@ -1,4 +1,4 @@
 //! Filter policies of SNS subscriptions.
 #![no_main]
 
-libfuzzer_sys::fuzz_target!(|input: &[u8]| monitoring::fuzz::filter_policy(input));
+libfuzzer_sys::fuzz_target!(|input: &[u8]| cloudwatch::fuzz::filter_policy(input));

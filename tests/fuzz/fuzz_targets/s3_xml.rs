@@ -1,4 +1,4 @@
 //! XML responses of S3-compatible stores.
 #![no_main]
 
-libfuzzer_sys::fuzz_target!(|input: &[u8]| backups::fuzz::s3_xml(input));
+libfuzzer_sys::fuzz_target!(|input: &[u8]| backup_store::fuzz::s3_xml(input));

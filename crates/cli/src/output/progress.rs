@@ -5,7 +5,7 @@ use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use backups::Meter;
+use backup_store::Meter;
 use kdam::{Bar, BarExt};
 
 use super::stdio;

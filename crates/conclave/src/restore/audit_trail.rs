@@ -10,7 +10,7 @@ use std::sync::Arc;
 use anyhow::Context;
 use audit::backup::{Chunk, Inventory, MAX_FILE_BYTES, ManifestName, RestoredTrail, Segment, Series};
 use audit::{Kind, MissingRange, Record, Value};
-use backups::Place;
+use backup_store::Place;
 use cli::RestoreArgs;
 use key_service::Barrier;
 use serde_json::json;

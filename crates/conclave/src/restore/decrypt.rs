@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use backups::{Meter, OpenBackup, opens_with};
+use backup_store::{Meter, OpenBackup, opens_with};
 use cli::keyring::{keyfile, unseal};
 use cli::output::progress::Progress;
 use cli::{RestoreArgs, Typed};
@@ -177,7 +177,7 @@ struct Failure {
 
 impl Failures {
     fn add(&mut self, source: &Source, error: &anyhow::Error) {
-        let (file, position) = (source.file.clone(), source.listed.as_ref().map(backups::Found::position));
+        let (file, position) = (source.file.clone(), source.listed.as_ref().map(backup_store::Found::position));
         self.all.push(Failure { text: format!("{}: {error:#}", file.display()), file, position });
     }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use axum::body::Bytes;
-use backups::BackupName;
+use backup_store::BackupName;
 use consensus::{Remains, trusted_authorities};
 use futures_util::future::join_all;
 use http::Request;

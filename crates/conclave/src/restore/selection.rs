@@ -5,7 +5,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use anyhow::Context;
-use backups::{BackupName, Found, Listing, Meter, OpenBackup, Place};
+use backup_store::{BackupName, Found, Listing, Meter, OpenBackup, Place};
 use cli::RestoreArgs;
 use cli::store::{locate, place};
 use storage::backup::{BackupError, BackupHeader};

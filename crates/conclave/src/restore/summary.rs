@@ -3,7 +3,7 @@
 use std::io::{self, Write};
 use std::sync::Arc;
 
-use backups::BackupName;
+use backup_store::BackupName;
 use jiff::Timestamp as Moment;
 use serde_json::{Value, json};
 use state::{Ended, State};

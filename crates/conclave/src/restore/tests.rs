@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use backups::BackupName;
+use backup_store::BackupName;
 use clap::Parser;
 use cli::operator::{Credentials, InitOptions, InitProvider, OperatorDir, init};
 use consensus::{HalfMade, check_data_dir};

@@ -11,7 +11,7 @@ use api::secrets::{
 };
 use askama::Template;
 use axum::response::Response;
-use difference::Part;
+use diff::Part;
 use http::StatusCode;
 use service::{PolicyKind, policy_warnings};
 use types::{ApiError, ErrorCode, Plaintext, SecretName};
@@ -161,7 +161,7 @@ fn credentials(form: &Fields) -> Result<Part, ApiError> {
         ["engine", "host", "dbname", "username"].into_iter().filter_map(|key| Some((key, form.some(key)?.into())));
     let members: Vec<_> = texts.chain([("password", form.lines("password"))]).chain(port).collect();
     // The port is a number.
-    Ok(difference::object(r#"{"port":0}"#, &members))
+    Ok(diff::object(r#"{"port":0}"#, &members))
 }
 
 /// Tags from lines of the form `KEY=VALUE`.

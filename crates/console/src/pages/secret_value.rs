@@ -6,7 +6,7 @@ use api::console::DescribeSecretHistoryInput;
 use api::secrets::{GetSecretValueInput, PutSecretValueInput, UpdateSecretVersionStageInput};
 use askama::Template;
 use axum::response::{IntoResponse, Response};
-use difference::{Change, Part};
+use diff::{Change, Part};
 use http::StatusCode;
 use http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
 use types::{ApiError, ErrorCode, Plaintext, limits};
@@ -38,7 +38,7 @@ impl Value {
     }
 
     fn members(&self) -> Vec<(String, Part)> {
-        difference::members(&self.text).unwrap_or_default()
+        diff::members(&self.text).unwrap_or_default()
     }
 }
 
@@ -222,8 +222,8 @@ async fn save(visit: &Visit<'_>) -> Result<Response, ApiError> {
             saved => return saved.map(|_| visit.back("version")),
         }
     }
-    let changes = Some(difference::between(&now.text, &text));
-    let is_json_no_more = difference::members(&now.text).is_some() && difference::members(&text).is_none();
+    let changes = Some(diff::between(&now.text, &text));
+    let is_json_no_more = diff::members(&now.text).is_some() && diff::members(&text).is_none();
     let editor =
         Editor { changes, is_json_no_more, ..Editor::of(visit, Head::of(visit, "value").await?, &now.version, &text) };
     if now.version == form.get("base") {
@@ -245,7 +245,7 @@ async fn compare(visit: &Visit<'_>) -> Result<Response, ApiError> {
     };
     let numbers = [number("from")?, number("to")?];
     let (from, to) = (Value::of(visit, visit.form.some("from")).await?, Value::of(visit, visit.form.some("to")).await?);
-    let (head, changes) = (Head::of(visit, "versions").await?, difference::between(&from.text, &to.text));
+    let (head, changes) = (Head::of(visit, "versions").await?, diff::between(&from.text, &to.text));
     visit.show(&Comparison { visit, head, numbers, changes, reveals: visit.action() != "compare" })
 }
 

@@ -8,7 +8,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use ::backups::provider_id;
+use ::backup_store::provider_id;
 use api::cluster::{
     AddProviderInput, ChangeKeyringInput, CredentialInput, NewSharesInput, ProviderInput, SealInput, SealStatusInput,
     UnsealInput, VerifyProvidersInput,

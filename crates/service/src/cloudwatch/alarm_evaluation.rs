@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-use ::monitoring::{AlarmGraph, NewState, OverBudget, RuleCache, evaluate, evaluated_through};
+use ::cloudwatch::{AlarmGraph, NewState, OverBudget, RuleCache, evaluate, evaluated_through};
 use consensus::Replica;
 use futures_util::future::join_all;
 use state::{Alarm, AlarmState, Command, EditAlarms, Monitoring, State, Watched};

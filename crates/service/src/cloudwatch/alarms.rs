@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use ::monitoring::{COMPARISONS, MISSING_DATA, NewState, STATES, Statistic, check_can_fire};
+use ::cloudwatch::{COMPARISONS, MISSING_DATA, NewState, STATES, Statistic, check_can_fire};
 use api::monitoring::{
     DeleteAlarmsInput, DisableAlarmActionsInput, EnableAlarmActionsInput, PutCompositeAlarmInput, PutMetricAlarmInput,
     SetAlarmStateInput,

@@ -6,7 +6,7 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use ::monitoring::{FilterBudgets, Tally};
+use ::cloudwatch::{FilterBudgets, Tally};
 use audit::{Trail, Unavailable};
 use consensus::Replica;
 use state::{Command, CountRecords};

@@ -6,7 +6,7 @@
 use std::collections::HashSet;
 use std::sync::{Arc, OnceLock};
 
-use ::monitoring::{AlarmGraph, NewState, OverBudget, Rule, RuleCache};
+use ::cloudwatch::{AlarmGraph, NewState, OverBudget, Rule, RuleCache};
 use state::{Alarm, AlarmState};
 use types::{ApiError, ErrorCode, Steps};
 

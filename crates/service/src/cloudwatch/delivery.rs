@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-use ::monitoring::Gauge;
+use ::cloudwatch::Gauge;
 use consensus::Replica;
 use state::{Command, NoteDeliveries, PutPoints, State};
 use tokio::sync::mpsc;

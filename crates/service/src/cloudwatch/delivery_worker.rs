@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-use ::monitoring::{FilterPolicy, Gauge, OverBudget};
+use ::cloudwatch::{FilterPolicy, Gauge, OverBudget};
 use consensus::Replica;
 use state::{Delivery, Notice, State, Subscription, Topic};
 use tasks::{FairPool, PoolLimits};

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, OnceLock};
 
-use ::monitoring::{COMPARISONS, MISSING_DATA, OverBudget, RuleCache, STATES, Statistic, word_of};
+use ::cloudwatch::{COMPARISONS, MISSING_DATA, OverBudget, RuleCache, STATES, Statistic, word_of};
 use api::monitoring::{DescribeAlarmHistoryInput, DescribeAlarmsForMetricInput, DescribeAlarmsInput};
 use api::{Output, Told, Writer, answers};
 use state::{Alarm, AlarmEvent, AlarmEventKind, AlarmState, Metric, MetricWatch, Watched};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{OnceLock, Weak};
 use std::time::Duration;
 
-use ::monitoring::{Gauge, Gauges, GroupBy, Prices, report};
+use ::cloudwatch::{Gauge, Gauges, GroupBy, Prices, report};
 use consensus::Replica;
 use futures_util::future::join_all;
 use state::{Command, Datum, KeyState, PutPoints, SecretUid, State, TidyMonitoring};

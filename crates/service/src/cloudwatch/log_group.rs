@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use ::monitoring::{OverBudget, Pattern, Text};
+use ::cloudwatch::{OverBudget, Pattern, Text};
 use api::answers;
 use api::logs::{DescribeLogGroupsInput, DescribeLogStreamsInput, FilterLogEventsInput};
 use audit::{Located, Page, Place, Search};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use ::monitoring::{Pattern, Selector, Text, decimal};
+use ::cloudwatch::{Pattern, Selector, Text, decimal};
 use api::answers;
 use api::logs::{DeleteMetricFilterInput, DescribeMetricFiltersInput, PutMetricFilterInput, TestMetricFilterInput};
 use state::{Command, Dimension, FilterTerms, Metric, MetricFilter};

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ::monitoring::{Labeled, OverBudget, Statistic, periods, series_of};
+use ::cloudwatch::{Labeled, OverBudget, Statistic, periods, series_of};
 use api::monitoring::{GetMetricDataInput, GetMetricStatisticsInput, ListMetricsInput, MetricDataQueryInput};
 use api::{answers, filled};
 use state::{Metric, Monitoring, Point, Series, SeriesKind};

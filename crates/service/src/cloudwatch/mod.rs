@@ -38,7 +38,7 @@ mod workers;
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
-use ::monitoring::{Prices, RuleCache};
+use ::cloudwatch::{Prices, RuleCache};
 use consensus::Proposal;
 use state::Command;
 use types::{KeyId, Principal, ProposalId, limits};

@@ -1,6 +1,6 @@
 //! PutMetricData: points of an account's own metrics.
 
-use ::monitoring::{NO_UNIT, decimal};
+use ::cloudwatch::{NO_UNIT, decimal};
 use api::monitoring::{MetricDatumInput, PutMetricDataInput, StatisticSetInput};
 use state::{Command, Datum, Point, PutPoints, SeriesKind};
 use types::{ApiError, Decimal, ErrorCode, Namespace, Timestamp, limits};

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use ::monitoring::iso_8601;
+use ::cloudwatch::iso_8601;
 use http::header::AUTHORIZATION;
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use lettre::Message;

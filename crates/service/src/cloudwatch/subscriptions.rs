@@ -4,7 +4,7 @@
 
 use std::sync::{Arc, OnceLock};
 
-use ::monitoring::FilterPolicy;
+use ::cloudwatch::FilterPolicy;
 use api::topics::{
     GetSubscriptionAttributesInput, ListSubscriptionsByTopicInput, ListSubscriptionsInput,
     SetSubscriptionAttributesInput, SubscribeInput, UnsubscribeInput,

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use ::monitoring::NewState;
+use ::cloudwatch::NewState;
 use policy::{Kind, Policy};
 use serde_json::{Value, json};
 use state::{Alarm, AlarmEdit, Document, Monitoring, Topic};

@@ -3,7 +3,7 @@
 
 use std::sync::OnceLock;
 
-use ::monitoring::{GroupBy, Line, report};
+use ::cloudwatch::{GroupBy, Line, report};
 use api::answers;
 use api::monitoring::GetUsageReportInput;
 use policy::Scope;

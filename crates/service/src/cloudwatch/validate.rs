@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::fmt::Display;
 use std::sync::Arc;
 
-use ::monitoring::{OverBudget, RESERVED_NAMESPACES, Statistic, UNITS};
+use ::cloudwatch::{OverBudget, RESERVED_NAMESPACES, Statistic, UNITS};
 use api::monitoring::DimensionInput;
 use api::{Entries, Told, Value, answers};
 use base64::Engine as _;

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use backups::{does_not_open, opens_with};
+use backup_store::{does_not_open, opens_with};
 use clap::Args;
 use key_service::{
     Barrier, Candidates, Keyfile, Keyring, Passphrase, PassphraseCost, ProviderKind, RootKeyProvider, Shamir, Share,

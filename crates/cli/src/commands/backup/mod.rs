@@ -14,7 +14,7 @@ use std::task::Poll;
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
-use backups::{BackupName, Found, OpenBackup, Pieces, Place, Problem, Stored, date, opens_with, replace};
+use backup_store::{BackupName, Found, OpenBackup, Pieces, Place, Problem, Stored, date, opens_with, replace};
 use bytes::Bytes;
 use client::Client;
 use client::backups::{Backup, ListBackupsRequest, ListedBackup, RewrapBackupRequest};

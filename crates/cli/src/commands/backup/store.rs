@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use backups::{Bucket, Credentials, Place, Store};
+use backup_store::{Bucket, Credentials, Place, Store};
 use clap::Args;
 use types::report::Usage;
 

@@ -3,7 +3,7 @@
 use std::io::{self, Write};
 
 use anyhow::Context;
-use backups::BackupName;
+use backup_store::BackupName;
 use client::backups::{DescribeBackupsRequest, ListBackupsRequest, ListBackupsResponse, ListedBackup};
 use client::{Client, Error, KeyRemains, NodeRemains, ShredStatus};
 use jiff::Timestamp;

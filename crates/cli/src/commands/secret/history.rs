@@ -6,7 +6,7 @@ use anyhow::Context;
 use client::console::{DescribeSecretHistoryRequest, NumberedVersion};
 use client::identity::Timestamp;
 use client::{Client, GetSecretValue, UpdateSecretVersionStage};
-use difference::{Change, Part};
+use diff::{Change, Part};
 use serde_json::json;
 use types::report::Usage;
 use types::shell::quoted;
@@ -72,7 +72,7 @@ pub(crate) async fn changes(client: &Client, secret_id: &str, others: &[String])
             (version(from)?, version(to)?)
         }
     };
-    Ok(difference::between(&text(client, from).await?, &text(client, to).await?))
+    Ok(diff::between(&text(client, from).await?, &text(client, to).await?))
 }
 
 /// A value as a text; a binary one in hexadecimal digits.

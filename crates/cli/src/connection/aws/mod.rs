@@ -11,7 +11,7 @@ mod tests;
 use std::fmt;
 use std::path::PathBuf;
 
-use backups::AddressingStyle;
+use backup_store::AddressingStyle;
 use http::Uri;
 use zeroize::Zeroizing;
 

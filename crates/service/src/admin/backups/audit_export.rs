@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ::backups::{Place, PlaceError};
+use ::backup_store::{Place, PlaceError};
 use audit::Trail;
 use audit::backup::{Export, ExportSource, MAX_FILE_BYTES, ManifestName, Position, Series, obsolete};
 use key_service::Barrier;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use ::backups::{Bucket, Credentials, Place, PlaceError, Store};
+use ::backup_store::{Bucket, Credentials, Place, PlaceError, Store};
 use consensus::Replica;
 use serde::Deserialize;
 use state::BackupTerms;

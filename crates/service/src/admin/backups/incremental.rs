@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use ::backups::{BackupName, Found, Stored};
+use ::backup_store::{BackupName, Found, Stored};
 use consensus::{MadeBy, Series};
 use state::BackupSchedule;
 use types::{NodeId, Timestamp};

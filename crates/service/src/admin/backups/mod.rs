@@ -20,7 +20,7 @@ mod scheduler;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use ::backups::{AddressingStyle, Bucket, Found, Place, Problem, Store};
+use ::backup_store::{AddressingStyle, Bucket, Found, Place, Problem, Store};
 use api::backups::{
     BackupScheduleInput, DescribeBackupsInput, ListBackupsInput, RemoveBackupScheduleInput, RewrapBackupInput,
     SetBackupScheduleInput,

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use ::backups::provider_id;
+use ::backup_store::provider_id;
 use key_service::Keyring;
 use rotation::{InvalidTimetable, Schedule, Timetable};
 use state::{BackupProgress, BackupSchedule, BackupTerms, State};

@@ -11,7 +11,7 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use ::audit::backup::Position;
-use ::backups::{Place, SPARED, Stored, opens_with, provider_id};
+use ::backup_store::{Place, SPARED, Stored, opens_with, provider_id};
 use consensus::{Proposal, Replica};
 use futures_util::StreamExt;
 use key_service::Keyring;

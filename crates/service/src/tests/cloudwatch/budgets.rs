@@ -1,6 +1,6 @@
 //! Patterns, rules and queries stay within their step budgets.
 
-use ::monitoring::{AlarmGraph, OverBudget, Rule, RuleCache, periods};
+use ::cloudwatch::{AlarmGraph, OverBudget, Rule, RuleCache, periods};
 use api::logs::TestMetricFilterInput;
 use api::monitoring::{
     DeleteAlarmsInput, MetricDatumInput, PutCompositeAlarmInput, PutMetricDataInput, SetAlarmStateInput,

@@ -2,7 +2,7 @@
 //!
 //! The filters for S3, AWS Config, Organizations and networks are left out, since a cluster has none of those.
 
-use ::monitoring::{Pattern, Text};
+use ::cloudwatch::{Pattern, Text};
 use api::Operation;
 use audit::{Located, cloudtrail};
 use serde_json::{Value, json};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use ::monitoring::{FilterBudgets, Tally, float};
+use ::cloudwatch::{FilterBudgets, Tally, float};
 use api::logs::{MetricTransformationInput, PutMetricFilterInput};
 use api::monitoring::{MetricDatumInput, PutMetricDataInput};
 use audit::{Kind, Located, Place, Record, Trail};

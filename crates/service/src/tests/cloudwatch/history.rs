@@ -105,7 +105,7 @@ async fn evicted_message_is_a_failure_and_is_counted() {
 
     let actions = actions(&world);
     assert!(actions[0].contains("was dropped") && actions[1] == SUCCEEDED, "{actions:?}");
-    let metric = ::monitoring::Gauge::UndeliveredMessages.metric();
+    let metric = ::cloudwatch::Gauge::UndeliveredMessages.metric();
     assert!(world.state().monitoring().all_series().any(|series| series.metric == metric));
 }
 

@@ -8,7 +8,7 @@ mod topic_policies;
 mod usage;
 mod validation;
 
-use ::monitoring::{Statistic, periods};
+use ::cloudwatch::{Statistic, periods};
 use api::logs::FilterLogEventsInput;
 use api::monitoring::{MetricDatumInput, PutMetricDataInput};
 use api::{Output, Value, Writer};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use audit::Trail;
-use monitoring::{GroupBy, Prices, TrialKind, float, report};
+use cloudwatch::{GroupBy, Prices, TrialKind, float, report};
 use types::{Month, NodeId, Timestamp};
 
 use crate::cloudwatch::count;

@@ -16,7 +16,7 @@ use std::ops::ControlFlow;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use ::backups::{Found, Listing, Meter, OpenBackup, PlaceError};
+use ::backup_store::{Found, Listing, Meter, OpenBackup, PlaceError};
 use api::answers;
 use api::backups::RecoverSecretInput;
 use key_service::Barrier;
@@ -260,7 +260,7 @@ pub(crate) fn find(
 
 #[cfg(test)]
 mod tests {
-    use ::backups::{BackupName, Problem};
+    use ::backup_store::{BackupName, Problem};
     use storage::backup::Founding;
     use types::ClusterId;
 

@@ -407,9 +407,9 @@ matrix! {
     read m::ListTopicTags: TopicTagsInput { resource_arn: TOPIC } made;
 }
 
-type AlarmTagInput = monitoring::TagResourceInput;
-type AlarmUntagInput = monitoring::UntagResourceInput;
-type AlarmTagsInput = monitoring::ListTagsForResourceInput;
+type AlarmTagInput = cloudwatch::TagResourceInput;
+type AlarmUntagInput = cloudwatch::UntagResourceInput;
+type AlarmTagsInput = cloudwatch::ListTagsForResourceInput;
 type TopicTagInput = topics::TagResourceInput;
 type TopicUntagInput = topics::UntagResourceInput;
 type TopicTagsInput = topics::ListTagsForResourceInput;
